@@ -283,9 +283,9 @@ package final class ServerSession {
         }
     }
 
-    /// Delivers the replies to a Redis client's plain GETs and SETs (the fast path) that completed
+    /// Delivers the replies to a Redis client's plain GETs and SETs that completed
     /// asynchronously.
-    func deliver(_ run: Range<Int>, of replies: borrowing FastPathReplies, node: Node) {
+    func deliver(_ run: Range<Int>, of replies: borrowing ConnectionReplies, node: Node) {
         guard let resp else { return }
         for index in run {
             resp.deliver(

@@ -48,7 +48,7 @@ package final class SessionTable {
     /// The closed sessions that the runtime has not taken yet, oldest first.
     private var closed: ArraySlice<ServerSession> = []
     /// Replies to plain GETs and SETs, taken from the node for delivery to their sessions.
-    private var fastPathReplies = FastPathReplies()
+    private var connectionReplies = ConnectionReplies()
     /// Whether a session processed more input while output was being flushed.
     private var hasResumed = false
     /// The number of turns so far.
@@ -448,27 +448,29 @@ extension SessionTable {
                 effects.removeAll(keepingCapacity: true)
                 context.swapEffects(with: &effects)
             }
-            deliverFastPathReplies()
+            deliverConnectionReplies()
             lastReplied = nil
         }
     }
 
-    private func deliverFastPathReplies() {
-        guard !context.replies.fastPath.isEmpty else { return }
-        swap(&fastPathReplies, &context.replies.fastPath)
+    private func deliverConnectionReplies() {
+        guard !context.replies.connections.isEmpty else { return }
+        swap(&connectionReplies, &context.replies.connections)
         var next = 0
-        while next < fastPathReplies.replies.count {
-            let run = fastPathReplies.sessionRange(from: next)
+        while next < connectionReplies.replies.count {
+            let run = connectionReplies.sessionRange(from: next)
             next = run.upperBound
-            guard let session = sessions[fastPathReplies.replies[run.lowerBound].session] else {
+            guard let session = sessions[connectionReplies.replies[run.lowerBound].session] else {
                 continue
             }
-            session.deliver(run, of: fastPathReplies, node: node)
+            session.deliver(run, of: connectionReplies, node: node)
             markDirty(session)
         }
-        fastPathReplies.removeAll()
+        connectionReplies.removeAll()
         // If the two buffers took turns, both would grow to the size of the largest batch.
-        if context.replies.fastPath.isEmpty { swap(&fastPathReplies, &context.replies.fastPath) }
+        if context.replies.connections.isEmpty {
+            swap(&connectionReplies, &context.replies.connections)
+        }
     }
 
     /// Delivers a response. Returns false if the request belongs to no open session.

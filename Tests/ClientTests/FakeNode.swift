@@ -284,7 +284,7 @@ final class FakeNode: @unchecked Sendable {
             let body = OwnerFrame.Body.read(GrepvineKey(Array(key)), wantsValue: wantsValue)
             return OwnerFrame(connection: token, header: header, body: body)
         case .write:
-            guard let (message, bytes) = WriteMessage.decode(body), message.expected == nil,
+            guard let bytes = WriteMessage.record(in: body),
                 let record = Record(decoding: bytes.bytes)
             else { return nil }
             return OwnerFrame(connection: token, header: header, body: .write(record))

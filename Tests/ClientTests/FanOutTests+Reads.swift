@@ -24,7 +24,7 @@ extension FanOutTests {
             }
             ownersInOrder(cluster)[0].onOwnerFrame { _ in
                 var reply = Self.readReply(10, "deleted", withValue: true)
-                reply.isRecovering = true
+                reply.status.isRecovering = true
                 return .read(reply)
             }
             let entry = try await client.stringsByKey.with(consistency: .one).entry(Self.key)

@@ -19,7 +19,7 @@ struct PermissionTests {
     }
 
     @Test(
-        "the general check and the fast path agree on a SET (U1)",
+        "the general check and `allowsSet` agree on a SET (U1)",
         arguments: [
             ("+@all ~*", "a", true), ("~*", "a", false), ("+set ~a*", "ab", true),
             ("+set ~a*", "ba", false), ("+set %R~a*", "a", false), ("+set %W~a?c", "abc", true),

@@ -27,6 +27,8 @@ struct ComponentTableTests {
         let others = [
             "context", "replica", "started", "isBatching", "isHoldingRequests", "startupWait",
             "nextMaintenance", "isShuttingDown", "hasStoredTopology", "finishedKeyspaceSteps",
+            // These run before all components.
+            "maintenance", "absences",
         ]
         let components = Mirror(reflecting: node).children.compactMap(\.label).filter {
             !others.contains($0)

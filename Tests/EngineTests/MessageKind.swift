@@ -75,17 +75,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let write = MessageKind(
         name: "write",
-        samples: [
-            WriteMessage().encoded(with: record.encoded()),
-            WriteMessage(expected: version).encoded(with: record.encoded()),
-            WriteMessage(ballot: version).encoded(with: record.encoded(), replies: [1, 2, 3]),
-        ]
+        samples: [WriteMessage.encoded(with: record.encoded())]
     ) { bytes in
-        WriteMessage.decode(bytes).flatMap { message, record in
-            RecordView.validated(record, checkingCRC: false).map { view in
-                message.encoded(
-                    with: Array(view.encoded), replies: Array(WriteMessage.replies(in: bytes)))
-            }
+        WriteMessage.record(in: bytes).flatMap { RecordView.validated($0, checkingCRC: false) }.map
+        {
+            WriteMessage.encoded(with: Array($0.encoded))
         }
     }
 
@@ -400,11 +394,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let keys = [
         MessageKind(
-            name: "projectedRead",
-            samples: [.reply(AtomicCommand("hget", "field")), .header].map {
-                ProjectedReadMessage($0, of: "a key").encoded()
+            name: "projection",
+            samples: [Projection.reply(AtomicCommand("hget", "field")), .header].map {
+                $0.encoded()
             }
-        ) { ProjectedReadMessage(decoding: $0.bytes)?.encoded() },
+        ) { Projection(decoding: $0)?.encoded() },
         MessageKind(
             name: "keys",
             samples: [

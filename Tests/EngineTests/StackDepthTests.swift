@@ -22,7 +22,6 @@ struct StackDepthTests {
         // Sendable because only the test's thread uses it.
         let test = TestNode {
             $0.replicas = 2
-            $0.limits.allowsFastPath = false
         }
 
         init() {
@@ -37,35 +36,13 @@ struct StackDepthTests {
                     members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] }))
             test.node.context.updatePeers()
             test.node.handle(.linkUp(other), at: test.now)
-            _ = sent()
-        }
-
-        /// Returns the kind and request ID of each frame sent to the peer since the last call.
-        func sent() -> [(kind: FrameKind?, number: UInt64)] {
-            var found: [(FrameKind?, UInt64)] = []
-            for peer in test.node.peers.all {
-                peer.outbox.drain { bytes in
-                    var rest = bytes
-                    while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
-                        found.append((FrameKind(rawValue: header.kind), header.requestID))
-                        rest = UnsafeRawBufferPointer(rebasing: rest[length...])
-                    }
-                }
-            }
-            return found
+            test.takeItems()
         }
 
         /// Sends a request on its own session, so that it does not wait for other requests.
         func send(_ request: Request, _ number: UInt64) {
             let id = RequestID(session: number, number: number)
             test.node.handle(.request(request, id, deadline: nil), at: test.now)
-        }
-
-        func receive(_ kind: FrameKind, _ number: UInt64, _ body: [UInt8]) {
-            let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: 1)
-            body.withUnsafeBytes {
-                test.node.handle(.frame(header, body: $0, from: other), at: test.now)
-            }
         }
 
         var replies: Int {
@@ -120,15 +97,14 @@ struct StackDepthTests {
                 value: [7])
             _ = pair.test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
             for number in 0..<Self.count { pair.send(.get("k", .quorum), number) }
-            let absent = ReadReplyMessage(.absent()).encoded()
-            for read in pair.sent() where read.kind == .read {
-                pair.receive(.readReply, read.number, absent)
+            for read in pair.test.takeItems().reads {
+                pair.test.answer(read: read.id, with: .absent(), from: Self.other)
             }
-            let repairs = pair.sent().filter { $0.kind == .write }
+            let repairs = pair.test.takeItems().writes
             #expect(repairs.count == 1 && pair.replies == 0)
             let reply: WriteCoordinator.Reply = isDone ? .accepted : .refused(.tooLarge)
             for repair in repairs {
-                pair.receive(.writeReply, repair.number, WriteReplyMessage(reply).encoded())
+                pair.test.answer(write: repair.id, with: reply, from: Self.other)
             }
             #expect(pair.replies == Int(Self.count))
         }
@@ -143,12 +119,11 @@ struct StackDepthTests {
             }
             #expect(pair.test.node.pendingWork.hints == Int(Self.count))
             pair.test.node.handle(.linkUp(Self.other), at: pair.test.now)
-            let accepted = WriteReplyMessage(.accepted).encoded()
             var rounds = 0
             while pair.test.node.pendingWork.hints > 0, rounds < 1000 {
                 rounds += 1
-                for write in pair.sent() where write.kind == .write {
-                    pair.receive(.writeReply, write.number, accepted)
+                for write in pair.test.takeItems().writes {
+                    pair.test.answer(write: write.id, with: .accepted, from: Self.other)
                 }
             }
             #expect(pair.test.node.pendingWork.hints == 0)

@@ -29,7 +29,6 @@ struct BackpressureTests {
     init() {
         test = TestNode {
             $0.replicas = 2
-            $0.limits.allowsFastPath = false
             $0.limits.maxPeerOutputBytes = 2 << 20
             // All values together exceed what MGET reads as a transaction.
             $0.limits.maxClientMemory = 28 << 20
@@ -46,34 +45,14 @@ struct BackpressureTests {
                 members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] }))
         test.node.context.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
-        _ = sentRequests(.read)
+        _ = sentReads()
     }
 
-    /// Returns the IDs of the requests of `kind` sent to the peer since the last call.
-    private func sentRequests(_ kind: PeerMessageKind) -> [UInt64] {
-        var found: [UInt64] = []
-        for peer in test.node.peers.all {
-            peer.outbox.drain { bytes in
-                var rest = bytes
-                while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == kind.rawValue { found.append(header.requestID) }
-                    if header.kind == PeerMessageKind.read.rawValue,
-                        let (_, key) = ReadMessage.decode(body)
-                    {
-                        readLog.keys[header.requestID] = GrepvineKey(Array(key))
-                    }
-                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
-                }
-            }
-        }
-        return found
-    }
-
-    private func answer(_ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8]) {
-        let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: 2)
-        body.withUnsafeBytes {
-            test.node.handle(.frame(header, body: $0, from: Self.other), at: test.now)
-        }
+    /// Returns the IDs of the reads sent to the peer since the last call.
+    private func sentReads() -> [UInt64] {
+        let reads = test.takeItems().reads
+        for read in reads { readLog.keys[read.id] = read.key }
+        return reads.map(\.id)
     }
 
     /// Replies to a read with the version that the local node holds.
@@ -84,12 +63,12 @@ struct BackpressureTests {
             return test.node.store.find(bytes, hash)?.record
         }
         let answer = ReplicaReadReply(try #require(record), at: TestNode.start, withValue: false)
-        self.answer(.readReply, number, ReadReplyMessage(answer).encoded())
+        test.answer(read: number, with: answer, from: Self.other)
     }
 
     /// Fails the reads in flight by interrupting the connection to the peer.
     private func failReads() {
-        #expect(!sentRequests(.read).isEmpty)
+        #expect(!sentReads().isEmpty)
         test.node.handle(.linkDown(Self.other), at: test.now)
         test.node.handle(.linkUp(Self.other), at: test.now)
     }
@@ -99,7 +78,7 @@ struct BackpressureTests {
     private func drain(_ first: String) throws -> (reply: String, maxInFlight: Int) {
         var reply = first
         var maxInFlight = 0
-        while case let numbers = sentRequests(.read), !numbers.isEmpty {
+        while case let numbers = sentReads(), !numbers.isEmpty {
             maxInFlight = max(maxInFlight, numbers.count)
             for number in numbers { try confirm(number) }
             // The first call flushes the replies; the second starts the next reads.
@@ -137,10 +116,10 @@ struct BackpressureTests {
         let error = client.proceed()
         #expect(error.hasPrefix("-") && error.contains("QUORUM needs 2 of 2"), "\(error)")
         #expect(client.call("PING") == "+PONG\r\n")
-        #expect(sentRequests(.read).isEmpty, "the remaining keys are not read")
+        #expect(sentReads().isEmpty, "the remaining keys are not read")
 
         #expect(client.send(TestRedisClient.command(arguments)) == "")
-        for number in sentRequests(.read) { try confirm(number) }
+        for number in sentReads() { try confirm(number) }
         #expect(client.proceed().hasPrefix("*150\r\n"))
         #expect(client.proceed() == "" && !client.session.isClosing)
         failReads()
@@ -153,16 +132,16 @@ struct BackpressureTests {
         let large = TestRedisClient.command(["SET", "a", String(repeating: "v", count: 1_100_000)])
         let small = TestRedisClient(test, id: 10)
         #expect(client.send(large) == "")
-        let writes = sentRequests(.write)
+        let writes = test.takeItems().writes.map(\.id)
         #expect(writes.count == 1)
         #expect(small.call("SET", "b", "v") == "")
-        #expect(small.session.isThrottled && sentRequests(.write).isEmpty)
-        answer(.writeReply, writes[0], WriteReplyMessage(.accepted).encoded())
+        #expect(small.session.isThrottled && test.takeItems().writes.map(\.id).isEmpty)
+        test.answer(write: writes[0], with: .accepted, from: Self.other)
         #expect(client.proceed() == "+OK\r\n")
         #expect(small.proceed() == "")
-        let others = sentRequests(.write)
+        let others = test.takeItems().writes.map(\.id)
         #expect(!small.session.isThrottled && others.count == 1)
-        answer(.writeReply, others[0], WriteReplyMessage(.accepted).encoded())
+        test.answer(write: others[0], with: .accepted, from: Self.other)
         #expect(small.proceed() == "+OK\r\n")
     }
 }

@@ -111,6 +111,6 @@ struct PipelineOrderTests {
         cluster.store("x", on: [0, 1, 2])
         let (reply, frames) = cluster.call([["MGET", "x", "y"], ["MGET", "z", "w"]])
         #expect(reply == "*2\r\n$1\r\nv\r\n$-1\r\n*2\r\n$-1\r\n$-1\r\n")
-        #expect(frames == [.versionBatch: 1, .versionBatchReply: 1])
+        #expect(frames == [.versionBatch: 1, .readBatchReply: 1])
     }
 }

@@ -62,7 +62,7 @@ struct ProtocolVersionTests {
         #expect(announced() == nil)
     }
 
-    @Test("a node of an unknown protocol version is rejected", arguments: [10, 12] as [UInt16])
+    @Test("a node of an unknown protocol version is rejected", arguments: [11, 13] as [UInt16])
     func unknownVersion(_ version: UInt16) {
         let hello = HandshakeHello(
             protocols: version...version, role: .node, cluster: "grepvine", node: other.id,
@@ -74,6 +74,6 @@ struct ProtocolVersionTests {
         #expect(error.code == .unsupportedProtocol)
         #expect(error.message.contains("supports \(version) to \(version)"))
         #expect(error.message.contains("stop all nodes"))
-        #expect(test.node.context.hello().protocols == 11...11)
+        #expect(test.node.context.hello().protocols == 12...12)
     }
 }

@@ -294,7 +294,7 @@ struct RPCAccessTests {
         let tombstone = Self.record("other/a", ahead: 9, in: node.test, kind: .tombstone)
         for record in [foreign, tombstone] {
             #expect(
-                client.send(.write, WriteMessage().encoded(with: record)).map(\.body) == [refused])
+                client.send(.write, WriteMessage.encoded(with: record)).map(\.body) == [refused])
         }
         let own = Self.record("team/a", ahead: 9, in: node.test)
         let replies = client.send(
@@ -306,7 +306,7 @@ struct RPCAccessTests {
             owner: NodeID(high: 5, low: 5), version: .zero, key: "other/a")
         #expect(client.send(.missedWrite, missed.wireBytes).isEmpty)
         #expect(node.test.metrics.access.deniedRequests == denied + 1)
-        let accept = WriteMessage(ballot: .zero).encoded(with: own)
+        let accept = [2] + WriteMessage.encoded(with: own).dropFirst()
         #expect(client.send(.write, accept).isEmpty && client.session.state == .closing)
     }
 
@@ -335,7 +335,7 @@ struct RPCAccessTests {
         for ahead in stride(from: 200, through: 2000, by: 200) {
             let clock = HybridTimestamp(node.test.now.wall + .milliseconds(ahead))
             let record = Self.record("team/a", ahead: ahead, in: node.test)
-            _ = client.send(.write, WriteMessage().encoded(with: record), clock: clock.rawValue)
+            _ = client.send(.write, WriteMessage.encoded(with: record), clock: clock.rawValue)
             _ = try client.call(.get("team/a", nil), clock: clock.rawValue)
             _ = try client.call(
                 .delete("team/a", nil, retrying: GrepvineVersion(clock: clock, origin: 4)))

@@ -17,7 +17,7 @@ struct SessionTableTests {
 
     private func connect(_ id: UInt64) -> ServerSession {
         let resp = RedisConnection(
-            id: id, address: "test", limits: test.node.limits, commandStats: table.commandStats,
+            id: id, address: "test", commandStats: table.commandStats,
             now: test.now)
         let stream = StreamBuffers(inputLimit: 64 << 20, outputLimit: .max)
         let session = ServerSession(id: id, .resp(resp), stream: stream, address: "test")

@@ -50,7 +50,7 @@ enum PatternTarget: FuzzTarget {
         precondition(
             decisions[0] == nil || !Permissions(account.selectors).gettable.contains(key)
                 || key.first == UInt8(ascii: "@"),
-            "the fast path allows a read that the general check refuses")
+            "`allowsGet` allows a read that the general check refuses")
     }
 
     /// Requires that an alternation finds the same when a long literal makes it a `LiteralList`.

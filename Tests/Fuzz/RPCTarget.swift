@@ -146,7 +146,7 @@ final class RPCTarget: FuzzTarget {
         ).encoded()
         let parts =
             requests.map { part(FrameKind.request.rawValue, 2, $0.encoded()) }
-            + [part(FrameKind.write.rawValue, 2, WriteMessage().encoded(with: record))]
+            + [part(FrameKind.write.rawValue, 2, WriteMessage.encoded(with: record))]
         let blank = PeerMessageKind.allCases.map {
             part($0.rawValue, 1, [UInt8](repeating: 0, count: 24))
         }

@@ -169,8 +169,7 @@ final class TestRedisClient {
     init(_ test: TestNode, id: UInt64 = 9) {
         self.test = test
         session = RedisConnection(
-            id: id, address: "test", limits: test.node.configuration.limits,
-            commandStats: test.commandStats, now: test.now)
+            id: id, address: "test", commandStats: test.commandStats, now: test.now)
     }
 
     /// Sends bytes and returns the output that is available immediately.
@@ -214,8 +213,8 @@ final class TestRedisClient {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects { perform(effect) }
-            var replies = FastPathReplies()
-            swap(&replies, &test.node.context.replies.fastPath)
+            var replies = ConnectionReplies()
+            swap(&replies, &test.node.context.replies.connections)
             for reply in replies.replies {
                 session.deliver(reply, of: replies, node: test.node, output: &output)
             }

@@ -43,8 +43,7 @@ struct TidinessTests {
         }
         #expect(
             names.sorted() == [
-                "FastPathRequestQueue.swift",
-                "NearCacheTable.swift", "Node+Context.swift",
+                "NearCacheTable.swift", "Node+Context.swift", "RequestQueue.swift",
             ])
     }
 

@@ -181,7 +181,7 @@ extension Simulator {
         if plan.hasSearchWorkers { count("run with search workers") }
         if plan.hasCompression { count("run with compression") }
         if plan.bandwidth != nil { count("run with slow links") }
-        if !plan.allowsFastPath { count("run without fast path") }
+        if !plan.allowsOnePhaseRounds { count("run without one-phase rounds") }
     }
 
     /// Runs until the condition is true. A timeout is reported as a liveness violation.

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -65,7 +66,8 @@ struct FewReplicasScenarioTests {
             let id = CommitRecord.ID(partition: partition, index: 1, ballot: ballot)
             let prepare = PaxosPrepareMessage(ballot, for: id)
             _ = keys[0].bytes.withUnsafeBytes {
-                node.replica.handlePrepare(prepare, on: $0, partition, node.context)
+                node.replica.promise(
+                    prepare, on: $0, node.replica.store.hash(of: keys[0]), node.context)
             }
         }
         simulator.run(until: simulator.now + Simulator.second / 2)

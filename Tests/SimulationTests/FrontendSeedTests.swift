@@ -29,14 +29,15 @@ struct FrontendSeedTests {
         }
     }
 
-    @Test("Redis clients of a cluster use the fast path, transactions and chunks")
+    @Test("Redis clients of a cluster use plain quorums, transactions and chunks")
     func redisClients() {
         let reports = Self.seeds(3) {
-            $0.hasRedisClients && $0.nodes >= 3 && $0.allowsFastPath && $0.evictingMemory == nil
+            $0.hasRedisClients && $0.nodes >= 3 && $0.allowsOnePhaseRounds
+                && $0.evictingMemory == nil
         }.map { Simulation.run(seed: $0) }
         #expect(reports.flatMap(\.violations) == [])
         let coverage = Set(reports.flatMap(\.coverage.keys))
-        for name in ["reply on the fast path", "MULTI", "MSET", "RENAMENX", "FLUSHALL"] {
+        for name in ["reply without a coordinator", "MULTI", "MSET", "RENAMENX", "FLUSHALL"] {
             #expect(coverage.contains("Redis \(name)"), "\(name)")
         }
         #expect(coverage.count { $0.hasPrefix("add to a chunked") } >= 2)
@@ -49,11 +50,10 @@ struct FrontendSeedTests {
         #expect(report.coverage["Redis EXPIRE"] != nil && report.coverage["Redis PERSIST"] != nil)
     }
 
-    @Test("a run without the fast path sends no reply on it")
-    func withoutFastPath() throws {
-        let report = try Self.run { $0.hasRedisClients && $0.nodes > 1 && !$0.allowsFastPath }
+    @Test("Redis clients get their replies in a run in which all rounds prepare")
+    func withoutOnePhaseRounds() throws {
+        let report = try Self.run { $0.hasRedisClients && $0.nodes > 1 && !$0.allowsOnePhaseRounds }
         #expect(report.coverage["Redis SET"] != nil)
-        #expect(report.coverage["Redis reply on the fast path"] == nil)
     }
 
     @Test("a single node that keeps running out of memory loses nothing")

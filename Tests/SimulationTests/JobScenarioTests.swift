@@ -21,10 +21,10 @@ struct JobScenarioTests {
     private static let seeds = Array(
         (UInt64(0)...).lazy.filter { isSuitable(SimulationPlan(seed: $0)) }.prefix(2))
     /// A plan whose rounds have one phase, and one whose rounds have two.
-    private static let roundSeeds = [true, false].compactMap { allowsFastPath in
+    private static let roundSeeds = [true, false].compactMap { allowsOnePhaseRounds in
         (UInt64(0)...).first {
             let plan = SimulationPlan(seed: $0)
-            return isSuitable(plan) && plan.allowsFastPath == allowsFastPath
+            return isSuitable(plan) && plan.allowsOnePhaseRounds == allowsOnePhaseRounds
         }
     }
 
@@ -47,7 +47,7 @@ struct JobScenarioTests {
 
         let victim = try scenario.crashWorkerDuringPaxos()
         simulator.run(until: simulator.now + 3 * Simulator.second)
-        if !simulator.plan.allowsFastPath {
+        if !simulator.plan.allowsOnePhaseRounds {
             #expect(scenario.nodes.contains { $0.node.metrics.abandonedPromises > 0 })
         }
         simulator.start(victim)

@@ -131,9 +131,9 @@ struct SlowLinkTests {
         scenario.simulator.network.bandwidth = Self.bandwidth
         scenario.simulator.drive(scenario.nonOwner) { node, moment in
             node.now = moment
-            node.reads.beginOnGeneralPath(
-                "k", level: .one, atLeast: nil, purpose: .feed(0),
-                deadline: moment.instant + .milliseconds(200), node.context, node.replica)
+            let read = QuorumReadRequest(
+                "k", level: .one, for: .feed(0), until: moment.instant + .milliseconds(200))
+            node.reads.begin(read, node.context, node.replica)
         }
         scenario.advance(5_000)
         #expect(scenario.node(scenario.nonOwner) { $0.reads.count } == 1)

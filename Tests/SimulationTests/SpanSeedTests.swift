@@ -11,7 +11,7 @@ struct SpanSeedTests {
         let seed = try #require(
             (1...10_000 as ClosedRange<UInt64>).first { seed in
                 let plan = SimulationPlan(seed: seed)
-                guard plan.nodes >= 3, plan.allowsFastPath else { return false }
+                guard plan.nodes >= 3, plan.allowsOnePhaseRounds else { return false }
                 return changesTopology
                     ? plan.topologyScript != nil
                     : plan.topologyScript == nil && plan.hasRedisClients

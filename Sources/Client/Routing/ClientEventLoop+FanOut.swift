@@ -75,7 +75,7 @@ extension ClientEventLoop {
         let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
         guard let order = order(of: group, taking: size, level) else { return false }
         let fanOut = registerFanOut(call, key, order.links)
-        let read = LazyReadCoordinator(
+        let read = DirectRead(
             key, owners: order.ids, level: level, atLeast: atLeast ?? .zero)
         // A batched reply cannot say whether the minimum version was deleted.
         if let atLeast, atLeast != .zero { fanOut.mayBatch = false }
@@ -128,7 +128,7 @@ extension ClientEventLoop {
             return false
         }
         let fanOut = registerFanOut(call, record.key, owners.links)
-        fanOut.write = LazyWriteCoordinator(
+        fanOut.write = DirectWrite(
             owners: owners.ids, level: level, version: record.version)
         // Safe: the bytes are used only inside the closure, after `encode` has initialised them.
         unsafe withUnsafeTemporaryAllocation(byteCount: recordSize, alignment: 8) { buffer in
@@ -305,17 +305,9 @@ extension ClientEventLoop {
     private func recordWriteReply(
         _ reply: WriteCoordinator.Reply, of fanOut: FanOutRequest, at index: Int
     ) {
-        guard let version = fanOut.write?.version,
-            let step = fanOut.write?.receive(reply, at: index)
-        else { return }
-        switch step {
-        case .written(let acks):
-            let receipt = GrepvineWriteReceipt(
-                version: version, acks: acks, owners: fanOut.links.count)
+        if let receipt = fanOut.write?.receive(reply, at: index) {
             guard let call = fanOut.call.take() else { return }
             return finish(call, .init(result: .success(.written(receipt))))
-        case .mayUseNewVersion: fanOut.mayUseNewVersion = true
-        case .wait: break
         }
         // Wait for the remaining replies, which show whether a failed write may have been applied.
         guard !fanOut.hasPendingReplies else { return }
@@ -325,7 +317,7 @@ extension ClientEventLoop {
         if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
     }
 
-    private func proceed(_ fanOut: FanOutRequest, _ step: LazyReadCoordinator.Step) {
+    private func proceed(_ fanOut: FanOutRequest, _ step: DirectRead.Step) {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
@@ -369,7 +361,7 @@ extension ClientEventLoop {
         retire(fanOut)
         if let write = fanOut.write?.coordinator, !write.isCertainlyAbsent {
             call.timestampFloor = write.version.clock
-            if !fanOut.mayUseNewVersion { call.pinVersion(write.version) }
+            if fanOut.write?.mayUseNewVersion == false { call.pinVersion(write.version) }
         }
         call.stage = .unrouted
         backlog.append(call)

@@ -19,8 +19,8 @@ final class FanOutRequest {
     /// client has adopted a later one (rule M1).
     let epoch: UInt64
     /// Exactly one of `read` and `write` is set.
-    @safe var read: LazyReadCoordinator?
-    @safe var write: LazyWriteCoordinator?
+    @safe var read: DirectRead?
+    @safe var write: DirectWrite?
     /// One bit per index of `links`, set while that owner's reply is pending.
     @safe private var pendingMask: UInt64 = 0
     /// One bit per index of `links`, set if the value was requested from that owner.
@@ -33,9 +33,6 @@ final class FanOutRequest {
     @safe var ownerDeadline: Instant
     /// The lowest ID of the fan-outs that were sent together with this one.
     @safe fileprivate(set) var group: UInt64 = 0
-    /// True if a retry may give the write a new version, because no QUORUM read can ever find the
-    /// current one.
-    var mayUseNewVersion = false
     /// False if the requests need frames of their own.
     @safe var mayBatch: Bool
     /// The number of owners contacted so far, which form a prefix of `links`.

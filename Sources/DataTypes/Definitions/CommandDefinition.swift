@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The declaration of a Redis command. Dispatch, access control, COMMAND, the fast paths and the
+/// The declaration of a Redis command. Dispatch, access control, COMMAND, the fast route and the
 /// memory estimates read its properties, and never test a command's name.
 ///
 /// This is a class so that a lookup copies only a reference.
@@ -214,11 +214,11 @@ package final class CommandDefinition: Sendable {
 
     /// The positions of the arguments that get the prefix of the selected database. A script gets
     /// the database number instead, because it builds key names itself.
-    package func prefixedPositions(in arguments: [[UInt8]]) -> [Int] {
+    package func prefixedPositions(in count: Int, _ argument: (Int) -> [UInt8]) -> [Int] {
         guard !isScript else { return [] }
-        let positions = keys.all(in: arguments.count) { arguments[$0] }
+        let positions = keys.all(in: count, argument)
         guard case .keyPatterns? = access.command.reach else { return positions }
-        return positions + KeySpec.patternPositions(in: arguments)
+        return positions + KeySpec.patternPositions(in: (0..<count).map(argument))
     }
 
     // MARK: - Lookup

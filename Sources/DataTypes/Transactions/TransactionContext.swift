@@ -317,7 +317,7 @@ package struct TransactionContext: Sendable {
             return .error(text)
         }
         let words = command.map { Array($0) }
-        let positions = command.definition?.prefixedPositions(in: words) ?? []
+        let positions = command.definition?.prefixedPositions(in: words.count) { words[$0] } ?? []
         let stored = ArgumentVector(
             DatabaseKeyPrefix.translated(words, at: positions, to: database))
         let reply = refusal(ofScriptCommand: stored) ?? perform(stored)

@@ -21,10 +21,10 @@ package struct QuorumFailure: Hashable, Sendable {
     package var outOfSpace: [NodeID] = []
 
     /// The failure of a request that is not sent, because too many others are pending.
-    package static func tooManyPending(_ owners: [NodeID], _ level: GrepvineConsistency) -> Self {
+    package static func tooManyPending(owners: Int, _ level: GrepvineConsistency) -> Self {
         QuorumFailure(
             code: .overloaded, level: level, reached: 0,
-            needed: level.repliesNeeded(of: owners.count), owners: owners.count, missing: [],
+            needed: level.repliesNeeded(of: owners), owners: owners, missing: [],
             isDefinite: true)
     }
 

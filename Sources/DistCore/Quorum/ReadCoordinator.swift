@@ -3,8 +3,7 @@
 /// if they differ. Above level ONE it completes read repair before replying (rule R2), so reads
 /// are monotonic.
 ///
-/// Usually `start` queries a quorum, `receive` records equal versions, and `confirm` finishes the
-/// read with the value.
+/// A `QuorumRead` creates it when the replicas do not simply agree.
 package struct ReadCoordinator: Sendable {
     /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
@@ -35,7 +34,7 @@ package struct ReadCoordinator: Sendable {
         /// The key has no value: a replica evicted data up to this version. Other replicas may
         /// still hold it briefly.
         case evicted(GrepvineVersion)
-        case failed(QuorumFailure)
+        indirect case failed(QuorumFailure)
 
         /// The version of the value, tombstone or expired value; nil for other outcomes.
         package var version: GrepvineVersion? {
@@ -154,6 +153,13 @@ package struct ReadCoordinator: Sendable {
         return ReplicaRequest(owner: owners[index], wantsValue: wantsValue)
     }
 
+    /// The requests that have neither a reply nor a failure yet.
+    package var outstanding: [ReplicaRequest] {
+        zip(owners, replicas).filter { $1.awaits != .nothing }.map {
+            ReplicaRequest(owner: $0, wantsValue: $1.awaits == .value)
+        }
+    }
+
     /// Handles a reply. One from a node that is not an owner is ignored.
     package mutating func receive(_ reply: ReplicaReadReply, from owner: NodeID) -> Step {
         guard let index = owners.firstIndex(of: owner) else { return .wait }
@@ -179,7 +185,7 @@ package struct ReadCoordinator: Sendable {
         replicas[index].awaits = .nothing
         replicas[index].failure = nil
         replicas[index].reply = reply
-        replicas[index].reply?.isRecovering = wasRecovering || reply.isRecovering
+        replicas[index].reply?.status.isRecovering = wasRecovering || reply.isRecovering
     }
 
     /// Decides what the replies so far allow.
@@ -242,13 +248,7 @@ package struct ReadCoordinator: Sendable {
             }
             assertLevel(isMetBy: holders, rule: "R2", "hold the version that a read returns")
         }
-        return switch reply.state {
-        case .absent: .absent
-        case .tombstone: .tombstone(reply.version)
-        case .expired: .expired(reply.version)
-        case .evicted: .evicted(reply.version)
-        case .value: reply.record.map { .value($0) } ?? .absent
-        }
+        return reply.status.outcome(with: reply.record)
     }
 
     mutating func finish(_ outcome: Outcome) -> Step {

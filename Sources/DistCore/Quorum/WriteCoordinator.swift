@@ -2,9 +2,8 @@
 /// next step after each reply. It keeps recording replies after it has finished, because late
 /// replies determine which replicas need a retransmission or a hint.
 ///
-/// A write has one version, and only a replica that stored it acknowledges it (rule W1). Usually
-/// `receive` records one `accepted`, `nextStep` asks for the local write, and the reply to that
-/// finishes the write. The rest of this type decides what a client may be told when it does not.
+/// A write has one version, and only a replica that stored it acknowledges it (rule W1). A
+/// `QuorumWrite` creates this type at any other reply, to decide what a client may be told.
 package struct WriteCoordinator: Sendable {
     /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
@@ -22,7 +21,7 @@ package struct WriteCoordinator: Sendable {
         /// The write must exceed this version. If `isDefinite`, it has lost: no quorum ever held or
         /// will hold its own version, so the caller can write again under a new one (rule W2).
         case conflict(GrepvineVersion, isDefinite: Bool)
-        case failed(QuorumFailure)
+        indirect case failed(QuorumFailure)
     }
 
     /// The origin of a write, which determines how rejections are counted.
@@ -125,7 +124,7 @@ package struct WriteCoordinator: Sendable {
 
     /// Takes over a write that is already in flight, which `holders` have accepted and no replica
     /// has rejected. It was not sent to the `unreachable` owners.
-    package init(
+    init(
         owners: [NodeID], level: GrepvineConsistency, version: GrepvineVersion,
         kind: Kind = .new, holders: [NodeID], unreachable: [NodeID] = [],
         deferredLocal: NodeID?, isFinished: Bool

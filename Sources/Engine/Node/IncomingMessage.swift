@@ -58,17 +58,20 @@ struct IncomingMessage {
         let context = node.context
         let replica = node.replica
         switch kind {
-        case .write: try deliverWrite(to: node)
-        case .writeReply: try deliverWriteReply(to: node)
-        case .read:
-            guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
-            replica.receiveRead(of: key, prepare: nil, wantsValue: wantsValue, envelope, context)
-        case .projectedRead:
-            replica.receive(try decode(ProjectedReadMessage.self), envelope, context)
-        case .readReply:
-            node.reads.handleReadReply(
-                try decode(ReadReplyMessage.self).reply, of: request, from: sender, context, replica
-            )
+        case .writeBatch, .acceptBatch:
+            try require(
+                node.peerBatches.handleWrites(body, from: sender, epoch: epoch, context, replica))
+        case .deltaBatch:
+            try require(
+                node.peerBatches.handleDeltas(body, from: sender, epoch: epoch, context, replica))
+        case .writeBatchReply:
+            try require(node.writes.handleReplies(body, from: sender, context, replica))
+        case .versionBatch, .readBatch, .projectionBatch, .prepareBatch:
+            try require(
+                node.peerBatches.handleReads(
+                    kind, body, from: sender, epoch: epoch, context, replica))
+        case .readBatchReply:
+            try require(node.reads.handleReplies(body, from: sender, context, replica))
         case .topologyPull: context.sendTopology(to: sender)
         case .topology: try deliverTopology(to: node)
         case .partialFrame:
@@ -158,13 +161,6 @@ struct IncomingMessage {
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)
         case .clockReply: node.clockSync.handleClockReply(try decode(), envelope, context, replica)
-        case .prepare:
-            guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
-            replica.receiveRead(
-                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, context)
-        case .prepareRejected:
-            node.reads.handleFailure(
-                .refused(.conflict), of: request, from: sender, context, replica)
         case .promiseRelease:
             try require(node.peerBatches.handleReleases(body.bytes, context, replica))
         case .forwardReply:
@@ -178,30 +174,10 @@ struct IncomingMessage {
         case .keyEvents: context.keyEventNames.add(try decode())
         case .publishReply:
             node.pubSub.handlePublishReply(try decode(), request, from: sender, context)
-        case .writeBatch:
-            try require(
-                node.peerBatches.handleWriteBatch(
-                    body, from: sender, epoch: epoch, context, replica))
-        case .writeBatchReply:
-            try require(
-                node.writes.handleWriteBatchReply(body.bytes, from: sender, context, replica))
-        case .versionBatch:
-            try require(
-                node.peerBatches.handleReadBatch(body, from: sender, epoch: epoch, context, replica)
-            )
-        case .versionBatchReply:
-            try require(
-                node.reads.handleVersionBatchReply(body.bytes, from: sender, context, replica))
         case .subscribers:
             node.pubSub.handleSubscribers(try decode(), request, from: sender, context)
         case .subscribersReply:
             node.pubSub.handleSubscribersReply(try decode(), request, from: sender, context)
-        case .readBatch:
-            try require(
-                node.peerBatches.handleReadBatch(
-                    body, wantingValues: true, from: sender, epoch: epoch, context, replica))
-        case .readBatchReply:
-            try require(node.reads.handleReadBatchReply(body, from: sender, context, replica))
         case .outcomeQuery:
             let reply = replica.handleOutcomeQuery(try decode(), for: sender, epoch: epoch, context)
             _ = context.send(reply, request, to: sender)
@@ -263,14 +239,6 @@ struct IncomingMessage {
             node.statusQueries.finish(
                 request, try decode(StatusReplyMessage.self).response, context)
         case .jobNotice: node.jobs.handle(try decode(JobNotice.self), context)
-        case .prepareBatch:
-            try require(
-                node.peerBatches.handlePrepareBatch(
-                    body, from: sender, epoch: epoch, context, replica))
-        case .acceptBatch:
-            try require(
-                node.peerBatches.handleAcceptBatch(
-                    body, from: sender, epoch: epoch, context, replica))
         case .forwardBatch:
             try require(
                 node.atomicCommands.proposer.handleForwardBatch(
@@ -279,35 +247,9 @@ struct IncomingMessage {
             try require(
                 node.atomicCommands.handleForwardBatchReply(
                     body.bytes, from: sender, context, replica))
-        case .deltaBatch:
-            try require(
-                node.peerBatches.handleDeltaBatch(
-                    body, from: sender, epoch: epoch, context, replica))
-        case .deltaBaseMissing:
-            node.writes.resendWithoutDelta(request, to: sender, context, replica)
         case .track:
             node.trackingTable.handle(try decode(TrackMessage.self), envelope, context, replica)
         case .invalidate: node.tracker.handle(try decode(InvalidateMessage.self), envelope, context)
-        }
-    }
-
-    private func deliverWrite(to node: Node) throws(Malformed) {
-        guard
-            let reply = node.replica.replicaWrite(
-                body, epoch: epoch, maxValueSize: .max, node.context)
-        else {
-            throw Malformed()
-        }
-        _ = node.context.send(WriteReplyMessage(reply), request, to: sender)
-    }
-
-    private func deliverWriteReply(to node: Node) throws(Malformed) {
-        let message = try decode(WriteReplyMessage.self)
-        if !node.writes.handleWriteReply(
-            message.reply, of: request, from: sender, node.context, node.replica)
-        {
-            node.handoff.handleWriteReply(
-                message.reply, of: request, from: sender, node.context, node.replica)
         }
     }
 

@@ -7,28 +7,34 @@ import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport
 
-/// Entry points that front ends call without building a `Request`: fast-path GET and SET,
+/// Entry points that front ends call without building a `Request`: GET and SET,
 /// and transactions.
 extension Node {
-    /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
-    /// must submit a `Request` instead.
+    /// Starts a Redis read. Returns false, without side effects, if the caller must submit a
+    /// `Request` instead.
     package func beginGet(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
         _ id: RequestID,
         as command: AtomicCommand? = nil
     ) -> Bool {
-        canAcceptRequests
+        defer { dispatchEvents() }
+        return canAcceptRequests
             && reads.beginGet(key, hash, level: level, id, as: command, context, replica)
     }
 
-    /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
-    /// caller must submit a `Request` instead.
+    /// Starts a Redis SET; see `WritePath.beginSet`.
+    @inline(__always)
     package func beginSet(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        expiry: GrepvineTime?, level: GrepvineConsistency?, _ id: RequestID
-    ) -> Bool {
-        canAcceptRequests
-            && writes.beginSet(key, hash, to: value, expiry: expiry, level: level, id, context)
+        expiry: GrepvineTime?, level: GrepvineConsistency?, _ id: RequestID, isOnlyRequest: Bool
+    ) -> WritePath.SetResult {
+        // A single node queues nothing.
+        guard context.isSoleOwner || canAcceptRequests else { return .declined }
+        let result = writes.beginSet(
+            key, hash, to: value, expiry: expiry, level: level, id, isOnlyRequest: isOnlyRequest,
+            context, replica)
+        if result == .started { dispatchEvents() }
+        return result
     }
 
     /// Submits a request on one key. The caller has checked `canAcceptRequests` and must call
@@ -147,8 +153,7 @@ extension Node {
 
     func answer(_ read: DeferredRead) {
         if read.sender == context.id {
-            reads.readLocalReplica(
-                wantsValue: read.wantsValue, for: read.request, mayWait: false, context, replica)
+            reads.resumeLocalRead(read.request, wantsValue: read.wantsValue, context, replica)
         } else {
             replica.answer(read, context)
         }

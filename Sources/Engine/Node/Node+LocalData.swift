@@ -35,22 +35,13 @@ extension Node {
         )
     }
 
-    @inline(__always)
-    package func writeLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, expiry: GrepvineTime?, level: GrepvineConsistency?
-    ) -> LocalReplica.LocalWrite {
-        replica.writeLocally(
-            key, partition, hash, value: value, expiry: expiry, level: level, context)
-    }
-
     /// The version of the key's local record, which may be a tombstone.
     @inline(__always)
     package func localVersion(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> GrepvineVersion? {
         replica.store.find(key, hash)?.version
     }
 
-    /// Why `writeLocally` has found no room, and the remedy.
+    /// Why `beginSet` has found no room, and the remedy.
     package var causeOfOverload: String {
         switch replica.store.shortage {
         case .diskSpace?: "not enough disk space on this node; \(NodeContext.diskRemedy)"

@@ -91,34 +91,25 @@ extension Node {
             let others =
                 command?.isBatch == true
                 ? [] : context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
-            if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
-                reads.beginDecodedRead(
-                    key, level, id, as: command, mode: mode, until: end, context, replica)
-            {
-                return
-            }
             let client = ClientRead([.init(id, as: command)] + others, mode: mode)
-            reads.beginOnGeneralPath(
-                key, level: level, atLeast: atLeast ?? written, projection: client.projection,
-                purpose: .get(client), deadline: end, context, replica)
+            // A quorum read never returns an older version than a completed write.
+            let read = QuorumReadRequest(
+                key, level: level, for: .get(client),
+                atLeast: atLeast ?? (level == .quorum ? .zero : written),
+                projection: client.projection, until: end)
+            reads.begin(read, context, replica)
         case .trackedGet(let key, let atLeast):
             guard validate(key, allowingTag: true, id) else { return }
             tracker.beginRead(of: key, id, now: context.now.instant)
             let client = ClientRead([.init(id, as: command)], mode: .value)
-            reads.beginOnGeneralPath(
-                key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(client),
-                deadline: end, context, replica)
+            let read = QuorumReadRequest(
+                key, for: .trackedGet(client), atLeast: atLeast ?? written, until: end)
+            reads.begin(read, context, replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), context.validate(value, contentType, id),
                 context.requireClusterTime(id),
                 context.validate(retrying, keepingExpiry: expiration == .keep, id)
             else { return }
-            if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
-                writes.beginDecodedSet(
-                    key, value, contentType, expiration, id, until: end, context, replica)
-            {
-                return
-            }
             write(
                 .set(value[...], contentType), expiration, to: key, level, retrying, id, until: end)
         case .delete(let key, let level, let retrying, let reportsExistence):
@@ -239,9 +230,11 @@ extension Node {
         if client.version == nil, context.needsRound(mutation, for: client) {
             atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
         } else if client.reportsExistence {
-            reads.beginOnGeneralPath(
-                key, level: client.level, atLeast: written, projection: .header,
-                purpose: .delete(client), deadline: client.deadline, context, replica)
+            let read = QuorumReadRequest(
+                key, level: client.level, for: .delete(client), atLeast: written,
+                projection: .header,
+                until: client.deadline)
+            reads.begin(read, context, replica)
         } else {
             writes.beginPlainWrite(mutation, for: client, context, replica)
         }
@@ -444,7 +437,7 @@ extension Node {
         guard let read = atomicCommands.proposer.startRound(of: queue, context, replica) else {
             return
         }
-        reads.beginQuorumRead(read, context, replica)
+        reads.begin(read, context, replica)
     }
 
     /// Continues the postponed work until the time slice is over.
@@ -531,8 +524,7 @@ extension Node {
     }
 
     private var canStartDocument: Bool {
-        ingest.hasRoom(generalRequests: writes.generalPath.count + reads.generalPath.count)
-            && canAcceptRequests
+        ingest.hasRoom && canAcceptRequests
     }
 
     /// Starts one slice of documents, and replies to the batches that are finished.
@@ -557,14 +549,20 @@ extension Node {
         let hash = write.key.withUnsafeBytes {
             replica.store.hash(of: $0, partition: Slot(of: $0.bytes).partition)
         }
-        let hasBegun = write.withUnsafeBytes { key, value in
-            guard !write.contentType.isCollection else { return false }
+        let result = write.withUnsafeBytes { key, value -> WritePath.SetResult in
+            guard !write.contentType.isCollection else { return .declined }
             return writes.beginSet(
                 key, hash, to: value, contentType: write.contentType,
-                expiry: write.expiry, level: write.level, write.id, context)
+                expiry: write.expiry, level: write.level, write.id, context, replica)
         }
-        if hasBegun { return ingest.countStarted(1, of: batch) }
-        if ingest.deferOrStore(write, hash, of: batch, context, replica) { return }
+        switch result {
+        case .started:
+            ingest.countStarted(1, of: batch)
+            return dispatchEvents()
+        case .stored: return ingest.countStored(of: batch)
+        // A `Request` reports why a full node has refused the write.
+        case .declined, .overloaded: if ingest.deferIfBusy(write, of: batch, context) { return }
+        }
         ingest.countStarted(1, of: batch)
         handleRequest(write.request, write.id, deadline: nil)
         dispatchEvents()
@@ -653,9 +651,10 @@ extension Node {
         switch action {
         case .read(let key, let version, let id):
             guard feeds.beginRead(key, atLeast: version, id: id, context) else { return }
-            reads.beginOnGeneralPath(
-                key, level: .one, atLeast: version, purpose: .feed(id),
-                deadline: context.now.instant + context.timeouts.retry * 2, context, replica)
+            let read = QuorumReadRequest(
+                key, level: .one, for: .feed(id), atLeast: version,
+                until: context.now.instant + context.timeouts.retry * 2)
+            reads.begin(read, context, replica)
         case .grep(.grepNext(let stream), let id):
             greps.next(GrepStreamID(stream), RequestID(.feed, number: id), context, replica)
         case .grep(.grep(let query), let id):

@@ -109,10 +109,8 @@ extension Node {
     var watermark: HybridTimestamp {
         let latest = max(context.clock.latest, HybridTimestamp(context.now.wall))
         // A ballot is older than the writes that began during its phase 1.
-        let oldest = writes.fastPath.indices.filter { !writes.fastPath.isFinished(at: $0) }
-            .map { writes.fastPath[$0].version.clock }.min()
         let timestamps = [
-            oldest, writes.generalPath.lowestTimestamp, atomicCommands.proposer.lowestBallot,
+            writes.lowestTimestamp, atomicCommands.proposer.lowestBallot,
             transactions.lowestBallot,
             replica.promises.lowestTransactionBallot,
         ]

@@ -161,7 +161,7 @@ package final class Node {
         hasStoredTopology = state.topology != nil
         writes = WritePath(firstID: firstID)
         atomicCommands = AtomicCommandCoordinator(seed: tableSecret.high)
-        reads = ReadPath(firstID: firstID, now: now.instant)
+        reads = ReadPath(firstID: firstID)
         handoff = HintedHandoff(seed: tableSecret.high)
         pubSub = PubSub(stream: firstID)
         antiEntropy = AntiEntropy(
@@ -286,10 +286,12 @@ package final class Node {
         switch event {
         case .partitionDirty(let partition, let owner):
             antiEntropy.markDirty(partition, at: owner, context)
-        case .writeMissed(let write, let owners):
-            handoff.storeHint(of: write, for: owners, context)
-        case .writesMissed(let records, let owner):
-            records.withUnsafeBytes { handoff.storeHints($0, for: owner, context) }
+        case .writesMissed:
+            for (owner, records) in writes.takeMissed().peers {
+                records.withUnsafeBytes { handoff.storeHints($0, for: owner, context) }
+            }
+        case .hintAnswered(let id, let reply, let owner):
+            handoff.handleWriteReply(reply, of: id, from: owner, context, replica)
         case .peerUnresponsive(let owner):
             stepGossip { $0.reportUnreachable(owner, now: $1, into: &$2) }
         case .peerDeleted(let peer): stopWaiting(for: peer)
@@ -327,15 +329,13 @@ package final class Node {
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let requests):
             for request in requests {
-                reads.beginQuorumRead(request, context, replica)
+                reads.begin(request, context, replica)
                 dispatchEvents()
             }
         case .localCopyConfirmed(let queue):
             atomicCommands.proposer.confirmLocalCopy(of: queue, context, replica)
         case .roundDue(let queue): startRound(of: queue)
         case .stepDue(let id): transactions.takeNextStep(id, context, replica)
-        case .roundAccepted(let queue):
-            atomicCommands.proposer.finishAcceptedRound(of: queue, context, replica)
         case .baseMissed(let key): atomicCommands.proposer.prepareNextRound(on: key)
         case .roundBlocked(let queue):
             atomicCommands.proposer.fenceBlockedRound(of: queue, context, replica)
@@ -344,9 +344,8 @@ package final class Node {
                 writes.beginAccept(request, context, replica)
                 dispatchEvents()
             }
-        case .transactionAccepted(let id, let version, let acks):
-            transactions.handleWrite(.written(version, acks: acks), for: id, context, replica)
-        case .write(let write): writes.beginOnGeneralPath(write, context, replica)
+        case .repair(let repair, let record, let span):
+            writes.beginRepair(repair, with: record, span: span, context, replica)
         case .mutate(let mutation, let client):
             writes.beginPlainWrite(mutation, for: client, context, replica)
         case .execute(let queued, let key):
@@ -362,10 +361,8 @@ package final class Node {
             context.postpone(event)
         case .readFinished(let key, let purpose, let outcome):
             deliver(outcome, of: key, for: purpose)
-        case .writeFinished(let purpose, let partition, let outcome):
-            deliver(outcome, in: partition, for: purpose)
-        case .acceptLost(let queue): atomicCommands.proposer.recordLostAttempt(of: queue, context)
-        case .transactionWriteLost(let id): transactions.recordLostAttempt(of: id, context)
+        case .writeFinished(let purpose, let partition, let outcome, let mayBeStored):
+            deliver(outcome, in: partition, mayBeStored: mayBeStored, for: purpose)
         case .attempt where context.slice.isOver: context.postpone(event)
         case .attempt(let transaction, let id):
             transactions.run(transaction, id, context, replica)
@@ -412,18 +409,21 @@ extension Node {
     }
 
     private func deliver(
-        _ outcome: WriteCoordinator.Outcome, in partition: Partition,
+        _ outcome: WriteCoordinator.Outcome, in partition: Partition, mayBeStored: Bool,
         for purpose: PendingWrite.Purpose
     ) {
         switch purpose {
         case .atomic(let queue):
+            if mayBeStored { atomicCommands.proposer.recordLostAttempt(of: queue, context) }
             atomicCommands.proposer.handleWrite(outcome, of: queue, context, replica)
         case .chunk(let chunk, let ballot):
             atomicCommands.proposer.handleChunkWrite(ballot, of: chunk, outcome, context, replica)
-        case .transaction(let id, _): transactions.handleWrite(outcome, for: id, context, replica)
+        case .transaction(let id, _):
+            if mayBeStored { transactions.recordLostAttempt(of: id, context) }
+            transactions.handleWrite(outcome, for: id, context, replica)
         case .transactionRecovery(let id):
             promiseResolver.handleRecoveryWrite(outcome, of: id, context, replica)
-        case .readRepair(let repair):
+        case .readRepair(let repair, _):
             reads.handleRepairOutcome(repair, partition, with: outcome, context, replica)
         case .client, .cleanup: break
         }
@@ -463,7 +463,7 @@ extension Node {
         resumePostponed()
         var wake = WakeCall()
         visitComponents(with: &wake)
-        // Timers come after the fast paths, whose fallbacks add timers that are already due.
+        // Timers come after the components, which add timers that are already due.
         for timer in context.timers.takeDue(at: now) { call(in: nil) { dispatch(timer) } }
         if maintenance.nextSliceAt <= now { maintenance.continueCycle(context, replica) }
         if nextMaintenance <= now { tick() }
@@ -668,8 +668,9 @@ extension Node {
         // The masters of the old topology publish the events that were stored under it.
         distributeChanges()
         keyspaceQueries.recordMasters(of: changed, context, replica)
-        // Fast-path writes and batch frames belong to the old owners and the old epoch.
-        writes.leaveFastPath(in: changed, context)
+        // Tallies and batch frames belong to the old owners and the old epoch.
+        writes.prepareToReroute(changed, context)
+        reads.prepareToReroute(changed, context, replica)
         for peer in context.peers.all { peer.outbox.closeFrame() }
         replica.setDigestSecret(new.settings.digestSecret)
         formation.switchTopology(to: new, context, replica)

@@ -73,7 +73,7 @@ struct RPCAuthorization {
     func mayGet(_ key: GrepvineKey) -> Bool {
         caller.isUnrestricted
             || key.bytes.withUnsafeBytes {
-                caller.fastPath.gettable.contains(TagKey.authorizedName(of: $0).bytes)
+                caller.plainAccess.gettable.contains(TagKey.authorizedName(of: $0).bytes)
             }
     }
 
@@ -195,9 +195,7 @@ extension RPCAuthorization {
             guard let (_, key) = ReadMessage.decode(body) else { return .invalid }
             return allowsRead(of: key, header.requestID, node, &output) ? .allowed : .filtered([])
         case .write:
-            // Conditions, ballots and exemptions from the memory limit are for coordinating nodes.
-            guard let (message, bytes) = WriteMessage.decode(body), message.expected == nil,
-                message.ballot == nil, message.admission == .ordinary,
+            guard let bytes = WriteMessage.record(in: body),
                 let record = RecordView.validated(bytes, checkingCRC: false)
             else { return .invalid }
             return allowsWrite(of: record, header.requestID, node, &output)
@@ -259,7 +257,7 @@ extension RPCAuthorization {
         of key: UnsafeRawBufferPointer, _ id: UInt64, _ node: Node, _ output: inout IOBuffer
     ) -> Bool {
         let name = TagKey.authorizedName(of: key)
-        if caller.fastPath.allowsGet(name.bytes)
+        if caller.plainAccess.allowsGet(name.bytes)
             || node.authorize(&caller, Operation(.get, keys: [(Array(name), .read)])) == nil
         {
             return true
@@ -281,7 +279,7 @@ extension RPCAuthorization {
 
     /// Whether the user may make the set or the delete that a record stands for.
     private mutating func permits(_ record: RecordView, _ node: Node) -> Bool {
-        if !record.isTombstone, caller.fastPath.allowsSet(record.key.bytes) { return true }
+        if !record.isTombstone, caller.plainAccess.allowsSet(record.key.bytes) { return true }
         let rule: CommandRule = record.isTombstone ? .delete : .set
         return node.authorize(&caller, Operation(rule, keys: [(Array(record.key), .write)])) == nil
     }

@@ -50,13 +50,10 @@ struct AdmissionGate: ~Copyable {
     /// The database of the next command's keys.
     private(set) var database = 0
     private var identity = Identity.unknown
-    private var mode: Mode
-    private let allowsFastPath: Bool
+    private var mode = Mode.fast
 
-    init(_ origin: ConnectionOrigin, session: UInt64, allowsFastPath: Bool) {
+    init(_ origin: ConnectionOrigin, session: UInt64) {
         caller = Caller(origin: origin, session: session)
-        self.allowsFastPath = allowsFastPath
-        mode = allowsFastPath ? .fast : .general
     }
 
     /// Follows a change of the client's state.
@@ -68,8 +65,7 @@ struct AdmissionGate: ~Copyable {
         } else if state.isSubscribed {
             mode = state.version == .two ? .subscribed : .general
         } else {
-            let isPlain = state.tracking == nil && state.watched == nil && database == 0
-            mode = allowsFastPath && isPlain ? .fast : .general
+            mode = state.tracking == nil && state.watched == nil ? .fast : .general
         }
     }
 
@@ -120,7 +116,7 @@ struct AdmissionGate: ~Copyable {
         guard mode == .fast, !node.redirects(parsed.partition) else {
             return .closed
         }
-        if arguments.count > 1, Self.namesDatabase(arguments[1]) { return .closed }
+        if database == 0, arguments.count > 1, Self.namesDatabase(arguments[1]) { return .closed }
         if caller.isUnrestricted { return .any }
         guard arguments.count > 1, parsed.kind == .get || parsed.kind == .set else {
             return .closed
@@ -128,13 +124,13 @@ struct AdmissionGate: ~Copyable {
         let key = arguments[1]
         guard
             parsed.kind == .get
-                ? caller.fastPath.allowsGet(key.bytes) : caller.fastPath.allowsSet(key.bytes)
+                ? caller.plainAccess.allowsGet(key.bytes) : caller.plainAccess.allowsSet(key.bytes)
         else { return .closed }
         costlyInvariant(
             caller.permissions.denial(
                 of: parsed.kind == .get
-                    ? Operation(.get, keys: [(Array(key), .read)])
-                    : Operation(.set, keys: [(Array(key), .write)])) == nil,
+                    ? Operation(.get, database: database, keys: [(Array(key), .read)])
+                    : Operation(.set, database: database, keys: [(Array(key), .write)])) == nil,
             rule: "U1", "the fast route admits a key that \(caller.name) may not access")
         return .plain
     }

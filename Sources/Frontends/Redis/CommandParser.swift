@@ -7,7 +7,7 @@ import GrepvineTransport
 
 /// A parsed command with the partition and hash of its first argument, which is usually the key.
 struct ParsedCommand {
-    /// The commands that the parser and the fast path recognise without the command table, whose
+    /// The commands that the parser and the fast route recognise without the command table, whose
     /// lookup would add a string and its hash to every GET and SET.
     enum Kind {
         case get, set, setex
@@ -94,6 +94,10 @@ struct CommandParser: ~Copyable {
     }
 
     static let capacity = 32
+    /// The size in bytes up to which the prefixed commands share a batch.
+    private static let prefixedSize = 16 << 10
+    private static let prefixes = (0..<DatabaseKeyPrefix.count).map(DatabaseKeyPrefix.prefix)
+    private static let firstPosition = [1]
     /// The limits on a command before the client has logged in, as in Valkey.
     private static let limitsBeforeLogin = RESPLimits(
         maxArguments: 10, maxBulkLength: 16 << 10, maxCommandLength: 161 << 10,
@@ -103,8 +107,11 @@ struct CommandParser: ~Copyable {
     private var decoder = RESPCommandDecoder()
     /// Hashes of the first keys of `commands`.
     private var hashes: [RecordStore.Prefetch] = []
-    /// The batch's only command, if its keys have got a database prefix.
+    /// The arguments of the commands whose keys have got a database prefix. It does not grow while
+    /// it holds any, because the commands point into it.
     private var prefixed = IOBuffer()
+    /// The bytes that `prefixed` has reserved for this batch.
+    private var prefixedLimit = 0
     private var state = State.idle
 
     init() {
@@ -190,9 +197,9 @@ struct CommandParser: ~Copyable {
     /// Returns the arguments of the command that is held. The input may have moved since.
     func heldArguments(in input: borrowing IOBuffer) -> RESPArguments {
         guard case .holding(var command) = state, input.count >= command.length,
-            let start = prefixed.readable.baseAddress ?? input.readable.baseAddress
+            let start = input.readable.baseAddress
         else { invariantFailure("a waiting command is not at the head of the input") }
-        command.base = start.assumingMemoryBound(to: UInt8.self)
+        if !command.isCopy { command.base = start.assumingMemoryBound(to: UInt8.self) }
         return decoder.arguments(of: command)
     }
 
@@ -233,7 +240,9 @@ struct CommandParser: ~Copyable {
                 maxBulkLength: maxBulkLength, maxCommandLength: node.limits.maxCommandSize)
             : Self.limitsBeforeLogin
         var batch = Batch()
-        while case .more = batch.ending, commands.count < (isAuthenticated ? Self.capacity : 1) {
+        parsing: while case .more = batch.ending,
+            commands.count < (isAuthenticated ? Self.capacity : 1)
+        {
             let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[batch.length...])
             let isInline = rest.first.map { $0 != UInt8(ascii: "*") } ?? false
             if isInline, !commands.isEmpty { break }
@@ -245,11 +254,9 @@ struct CommandParser: ~Copyable {
                 batch.length += command.length
                 batch.ending = .http
             case .command(let command) where command.count == 0: batch.length += command.length
-            case .command(let command):
-                if database > 0, let words = arguments(of: command, in: database) {
-                    if commands.isEmpty { add(words, for: command, to: &batch, node) }
-                    return batch
-                }
+            case .command(var command):
+                guard database == 0 || addPrefix(of: database, to: &command, in: &batch, rest.count)
+                else { break parsing }
                 batch.length += command.length
                 commands.append(parse(command, batch.length, node))
                 if isInline { return batch }
@@ -261,33 +268,50 @@ struct CommandParser: ~Copyable {
         return batch
     }
 
-    /// Returns the arguments with the database's prefix before each key; nil if there is no key.
+    /// Copies a command to `prefixed`, with the database's prefix before each of its keys. Returns
+    /// false if the batch ends here: the copy must wait for the next one, or exceeds a limit.
     @inline(never)
-    private func arguments(of command: RESPCommand, in database: Int) -> [[UInt8]]? {
-        guard let spec = RESPCommandSpec.named(decoder[command, 0]),
-            spec.accepts(arguments: command.count)
-        else { return nil }
-        let words = decoder.arguments(of: command).map { Array($0) }
-        let keys = spec.definition.prefixedPositions(in: words)
-        return keys.isEmpty ? nil : DatabaseKeyPrefix.translated(words, at: keys, to: database)
+    private mutating func addPrefix(
+        of database: Int, to command: inout RESPCommand, in batch: inout Batch, _ unparsed: Int
+    ) -> Bool {
+        let arguments = decoder.arguments(of: command)
+        let keys = Self.keyPositions(in: arguments)
+        guard !keys.isEmpty else { return true }
+        let prefix = Self.prefixes[database]
+        let size = command.length + keys.count * prefix.count
+        let longest = keys.reduce(0) { max($0, prefix.count + arguments[$1].count) }
+        let limits = decoder.limits
+        let isTooLarge = size > limits.maxCommandLength || longest > limits.maxBulkLength
+        guard !isTooLarge, prefixed.isEmpty || prefixed.count + size <= prefixedLimit else {
+            guard commands.isEmpty else { return false }
+            batch.length += command.length
+            batch.ending = .tooLarge(
+                longest > limits.maxBulkLength
+                    ? .argument(longest) : .command(limit: limits.maxCommandLength))
+            decoder.reset()
+            return false
+        }
+        if prefixed.isEmpty {
+            prefixedLimit = max(size, min(2 * unparsed, Self.prefixedSize))
+            prefixed.reserve(prefixedLimit)
+        }
+        let copy = prefixed.writer(reserving: size)
+        prefixed.commit(size)
+        decoder.move(&command, to: copy, prefixing: keys, with: prefix)
+        return true
     }
 
-    /// Adds the prefixed form of a command, to which the limits on size apply as well.
-    @inline(never)
-    private mutating func add(
-        _ words: [[UInt8]], for original: RESPCommand, to batch: inout Batch, _ node: Node
-    ) {
-        batch.length += original.length
-        prefixed.appendCommand(words)
-        switch decoder.next(prefixed.readable) {
-        case .command(var command):
-            command.length = original.length
-            return commands.append(parse(command, batch.length, node))
-        case .tooLarge(let violation): batch.ending = .tooLarge(violation)
-        case .invalid(let error): batch.ending = .invalid(error)
-        case .needMore: invariantFailure("an encoded command is incomplete")
+    /// Returns the positions of the arguments that get a database's prefix, in ascending order.
+    private static func keyPositions(in arguments: RESPArguments) -> [Int] {
+        switch ParsedCommand.Kind(packed: ParsedCommand.packed(arguments[0])) {
+        case .get, .set, .setex: return arguments.count > 1 ? firstPosition : []
+        case .script, .other:
+            guard let spec = RESPCommandSpec.named(arguments[0]),
+                spec.accepts(arguments: arguments.count)
+            else { return [] }
+            return spec.definition.prefixedPositions(in: arguments.count) { Array(arguments[$0]) }
+                .sorted()
         }
-        decoder.reset()
     }
 
     /// Whether prefetching pays off for the parsed commands. Unlike GET and SET, most commands look

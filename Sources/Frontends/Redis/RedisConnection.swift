@@ -76,15 +76,14 @@ package final class RedisConnection {
     private var scratch = IOBuffer()
 
     package init(
-        id: UInt64, address: String, limits: NodeLimits, commandStats: CommandMonitoring,
+        id: UInt64, address: String, commandStats: CommandMonitoring,
         now: MonotonicAndWallTime
     ) {
         self.id = id
         self.address = address
         origin = ConnectionOrigin(address: address)
         self.commandStats = commandStats
-        gate = AdmissionGate(
-            ConnectionOrigin(address: address), session: id, allowsFastPath: limits.allowsFastPath)
+        gate = AdmissionGate(ConnectionOrigin(address: address), session: id)
         started = now.instant
         lastInputTime = now
         lastActivityTime = now
@@ -417,13 +416,7 @@ extension RedisConnection {
         guard let write = parseFastSet(parsed) else {
             return route == .any && submitWrite(parsed, node: node)
         }
-        if queue.isEmpty {
-            return set(write, parsed, node: node, output: &output)
-                || begin(write, parsed, node: node)
-        }
-        return begin(write, parsed, node: node)
-            || node.isKeyIdle(parser[parsed.command, 1], for: id)
-                && set(write, parsed, node: node, output: &output)
+        return set(write, parsed, node: node, output: &output)
     }
 
     @inline(__always)
@@ -481,19 +474,23 @@ extension RedisConnection {
         return true
     }
 
-    /// Applies a SET and replies if this node is the key's only owner. Returns false otherwise.
+    /// Starts a SET, or replies to it on a single node. Returns false if it must take the general
+    /// route.
     @inline(__always)
     private func set(
         _ write: FastSet, _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
     ) -> Bool {
-        switch node.writeLocally(
-            parser[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
-            expiry: write.expiry, level: state.writeLevel)
+        switch node.beginSet(
+            parser[parsed.command, 1], parsed.hash, to: write.value, expiry: write.expiry,
+            level: state.writeLevel, nextRequest, isOnlyRequest: queue.isEmpty)
         {
-        case .needsCoordinator: return false
+        case .declined: return false
+        case .started:
+            enqueue(parsed.command, write.number, .ok, size: write.value.count)
+            return true
         case .overloaded: reply(error: ErrorReply.outOfMemory(node), &output)
-        case .written where queue.isEmpty: output.appendOK()
-        case .written:
+        case .stored where queue.isEmpty: output.appendOK()
+        case .stored:
             let number = queue.nextNumber
             enqueue(parsed.command, write.number, .ok, size: 0)
             _ = queue.receive(.response(Self.written), number)
@@ -504,17 +501,6 @@ extension RedisConnection {
         return true
     }
 
-    /// Starts a SET that needs other replicas. Returns false if it must take the general route.
-    private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: Node) -> Bool {
-        guard
-            node.beginSet(
-                parser[parsed.command, 1], parsed.hash, to: write.value,
-                expiry: write.expiry, level: state.writeLevel, nextRequest)
-        else { return false }
-        enqueue(parsed.command, write.number, .ok, size: write.value.count)
-        return true
-    }
-
     private func enqueue(_ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int) {
         recordCall(number)
         let timed = CommandLatencyTimer(number, parser.arguments(of: command), at: readTime)
@@ -522,8 +508,8 @@ extension RedisConnection {
     }
 }
 
-/// Starts the reads of all read-only commands on the node's fast path, which replies through
-/// `FastPathReplies` (docs/design/replication.md).
+/// Starts the reads of all read-only commands without building a `Request`. The node replies
+/// through `ConnectionReplies` (docs/design/replication.md).
 extension RedisConnection {
     /// Starts read `index` of a command. Returns false, without side effects, if the read must be
     /// submitted as a `Request`.
@@ -546,7 +532,7 @@ extension RedisConnection {
     }
 
     /// Starts the read for the next entry of the reply queue, and returns the expected size of its
-    /// value. Returns nil, without side effects, if the fast path does not take the read.
+    /// value. Returns nil, without side effects, if the node declines the read.
     @inline(__always)
     private func beginRead(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, as command: AtomicCommand? = nil, node: Node
@@ -1155,7 +1141,6 @@ extension RedisConnection {
         guard
             !node.isSoleOwner || !snapshots.isEmpty || state.cachesReply
                 || state.watched != nil || node.hasLargeRecords
-                || !node.limits.allowsFastPath
         else { return 0..<0 }
         let reads = 0..<arguments.count - 1
         hashKeys(reads, of: arguments, node)
@@ -1298,10 +1283,10 @@ extension RedisConnection {
     private static let written = Response.written(
         GrepvineWriteReceipt(version: .zero, acks: 0, owners: 0))
 
-    /// Handles the result of a fast-path read or SET. If the command is the oldest one, as it
+    /// Handles a result from `ConnectionReplies`. If the command is the oldest one, as it
     /// usually is, the reply is written directly.
     package func deliver(
-        _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: Node,
+        _ reply: ConnectionReplies.Reply, of replies: borrowing ConnectionReplies, node: Node,
         output: inout IOBuffer
     ) {
         lastActivityTime = node.now

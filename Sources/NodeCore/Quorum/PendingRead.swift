@@ -1,7 +1,8 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// State of a read on the general path that is waiting for replicas.
+/// A read in flight. Its key is its bytes in the `RequestQueue`.
 package struct PendingRead {
     /// The reason for a read, which determines how its outcome is handled.
     package enum Purpose {
@@ -43,29 +44,72 @@ package struct PendingRead {
         case transaction(TransactionID)
     }
 
+    /// A value that waits for the other owners to confirm its version.
+    enum HeldValue {
+        /// A record in its storage encoding, for a Redis connection.
+        case encoded([UInt8])
+        case record(Record)
+    }
+
+    var quorum: QuorumRead
+    let hash: KeyHash
+    /// The request of a Redis connection, if the read has no `details`.
+    var request = RequestID.none
+    let deadline: Instant
+    let startedAt: Instant
+    /// When to ask one more replica; `distantFuture` if no hedge is pending.
+    var hedgeAt = Instant.distantFuture
+    /// The size in bytes of the values received so far, plus an estimate for a large value that is
+    /// expected from another node.
+    var bytes = 0
+    /// The index in `ReadPath.details`. A Redis connection's read gets one with its coordinator.
+    var details: SlotArray<QuorumReadRequest>.Index?
+    /// The index in `ReadPath.commands`, if a Redis connection wants the reply to a command.
+    var command: SlotArray<AtomicCommand>.Index?
+    /// The index in `ReadPath.values`.
+    var value: SlotArray<HeldValue>.Index?
+    /// The part of a string that the command needs.
+    var access = StringAccess.value
+    /// Whether the local replica counts, and has yet to be read. It is read last, so that its value
+    /// need not be held.
+    var defersLocalRead = false
+    /// Whether a reply gives a sample of the latency, as it does until a retransmission.
+    var isTimed = true
+}
+
+/// A read that is not simply a Redis connection's.
+package struct QuorumReadRequest {
     let key: GrepvineKey
-    let partition: Partition
-    var coordinator: ReadCoordinator
+    let level: GrepvineConsistency
     /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
     /// (rule C2).
     let ballot: GrepvineVersion?
-    var purpose: Purpose
+    var purpose: PendingRead.Purpose
+    /// A version that some owner is known to store; the read must return at least this version.
+    let atLeast: GrepvineVersion
     let deadline: Instant
-    /// When the first requests were sent, for latency samples. Nil after a retransmission or hedge,
-    /// which makes samples ambiguous.
-    var startedAt: Instant?
-    /// Requests to replicas that have no reply yet.
-    var outstanding: [ReadCoordinator.ReplicaRequest] = []
-    /// Size in bytes of the values received so far, plus an estimate for a value that is expected
-    /// from another node.
-    var bytes = 0
-    /// The result that a replica may return in place of a large value.
+    /// The version of the local record, if the round of this queue has just read it. The read may
+    /// then end with `localCopyConfirmed` instead of returning the record.
+    var localCopy: (version: GrepvineVersion, queue: CommandQueue)?
+    /// The result that serves the reader in place of a large value.
     var projection: Projection?
-}
 
-extension PendingRead {
-    /// The Paxos prepare message for this read; nil if the read has no ballot.
-    var promise: PaxosPrepareMessage? { ballot.map(purpose.prepare(under:)) }
+    package init(
+        _ key: GrepvineKey, level: GrepvineConsistency = .quorum, ballot: GrepvineVersion? = nil,
+        for purpose: PendingRead.Purpose, atLeast: GrepvineVersion = .zero,
+        projection: Projection? = nil, until deadline: Instant
+    ) {
+        self.key = key
+        self.level = level
+        self.ballot = ballot
+        self.purpose = purpose
+        self.atLeast = atLeast
+        self.projection = projection?.isWorthSending == true ? projection : nil
+        self.deadline = deadline
+    }
+
+    /// Nil if the read has no ballot.
+    var prepare: PaxosPrepareMessage? { ballot.map(purpose.prepare(under:)) }
 
     /// Whether the read waits for a promise to end. A round must fail instead, because the rewrite
     /// that would end the promise is queued behind it.
@@ -73,23 +117,6 @@ extension PendingRead {
 }
 
 extension PendingRead.Purpose {
-    /// The level of a `QuorumReadRequest`.
-    var level: GrepvineConsistency {
-        switch self {
-        case .deltaBase: .one
-        case .zone: .localQuorum
-        default: .quorum
-        }
-    }
-
-    /// The requests of a client that the read answers, if any.
-    var client: ClientRead? {
-        switch self {
-        case .get(let client), .trackedGet(let client): client
-        default: nil
-        }
-    }
-
     /// The one replica that the read asks, if it is not free to choose.
     var owner: NodeID? { if case .deltaBase(_, let owner) = self { owner } else { nil } }
 
@@ -99,12 +126,7 @@ extension PendingRead.Purpose {
     }
 }
 
-extension PendingRead {
-    /// Whether the read has timed out. A read for the change feed outlasts its deadline while a
-    /// reply is in transit, because the feed cannot continue without the value (rule A4).
-    func isOverdue(_ context: NodeContext) -> Bool {
-        guard deadline <= context.now.instant else { return false }
-        guard case .feed = purpose else { return true }
-        return outstanding.allSatisfy { deadline <= context.linkTime(of: $0.owner) }
-    }
+extension RequestID {
+    /// The ID of a read or write for which no client waits directly.
+    static var none: RequestID { RequestID(session: 0, number: 0) }
 }

@@ -6,44 +6,37 @@ import GrepvineTransport
 /// The component that coordinates reads. It requests the value from one replica and only versions
 /// from the others, and repairs stale replicas (docs/design/replication.md).
 ///
-/// Nearly all reads stay on the *fast path*, which comes first in this file: `beginGet` asks for a
-/// version, `handleVersionBatchReply` receives it, and `completeFastRead` replies with the local
-/// value of that version. On any disagreement, `fallBack` restarts the read on the *general path*,
-/// where a `ReadCoordinator` decides every case.
+/// `start` queues a read and asks the owners, `handleReplies` passes their replies to its
+/// `QuorumRead`, and `complete` ends it. The second half of this file serves the reads for which
+/// that tally has needed a coordinator.
 package struct ReadPath: ~Copyable {
+    private typealias Position = RequestQueue<PendingRead>.Position
+
     private let inPlace = InPlace()
-    /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
-    /// queried replicas reply and agree (docs/design/replication.md).
-    var fastPath: FastPathRequestQueue<PendingFastRead>
+    private var queue: RequestQueue<PendingRead>
+    private var details = SlotArray<QuorumReadRequest>()
+    private var commands = SlotArray<AtomicCommand>()
+    private var values = SlotArray<PendingRead.HeldValue>()
     /// A buffer that is reused for each batch of replies.
     private var spareBatch = ReplicaPrefetchBatch()
-    /// Encoded records from other replicas, held until enough replicas confirm their version.
-    private var bufferedRecords = SlotArray<[UInt8]>()
-    /// The fast-path reads of Paxos rounds and transactions.
-    private var quorumReads = SlotArray<QuorumReadRequest>()
-    /// The commands, other than GET, for which fast-path reads fetch a value.
-    private var commands = SlotArray<AtomicCommand>()
-    /// The general-path reads in flight, by ID.
-    package var generalPath: [UInt64: PendingRead] = [:]
-    /// Total size in bytes of the values that general-path reads hold or expect.
+    /// Total size in bytes of the values that the reads hold or expect.
     package private(set) var bytesHeld = 0
     /// Estimated size in bytes of a value from another replica: a maximum of recent sizes that
     /// decays with each smaller value.
-    private var valueSizeEstimate = maxFastPathValueSize
+    private var valueSizeEstimate = maxSmallValueSize
     /// The read repairs in flight, each with the IDs of the reads that wait for it.
     private var repairs: [ReadRepairID: [UInt64]] = [:]
-    private var hedging: ReadHedging
+    /// A lower bound on the hedge times of all reads. Each read stores its own: nearly all finish
+    /// long before it, and a timer per read would add a tenth to the cost of a GET.
+    private var nextHedge = Instant.distantFuture
+    private var hedgeBudget = HedgeBudget()
     /// How often a client has read a key of this node with another result than the local record.
-    /// That never happens on the fast path.
     package private(set) var foreignResults: UInt64 = 0
 
-    /// Maximum size of a value that is sent in a batch, in bytes.
-    static let maxFastPathValueSize = 64 << 10
-    /// The fast path holds at most `maxPendingOperations` divided by this. Further reads take the
-    /// general path, which has a limit of its own and can refuse them (rule W6).
-    private static let fastPathOperationsDivisor = 4
-    /// The lower bound of `valueSizeEstimate`. A value of this size costs less to send in a batch
-    /// than a projection of it costs on the general path.
+    /// The size in bytes up to which a value shares a buffer with others, and the limit on the
+    /// number of requests is enough to bound its memory.
+    static let maxSmallValueSize = 64 << 10
+    /// The lower bound of `valueSizeEstimate`.
     private static let minEstimate = 4 << 10
     /// `valueSizeEstimate` loses one part in this many with each smaller value, so that it forgets
     /// one large value within about a hundred reads.
@@ -52,343 +45,68 @@ package struct ReadPath: ~Copyable {
     /// remote reads few enough that replicas can send the replies even if all values have the
     /// maximum size.
     private static let minRemoteValueEstimate = 128 << 10
+    /// The length of the queue from which a slow read is set aside before its retry interval.
+    private static let backlogLength = 8192
     /// How far the timestamp of a write that begins now can be behind this node's time: the largest
     /// offsets of both clocks.
     static let maxTimestampLag = VersionClock.tolerance * 2
-    /// The size of the ID that precedes each item of a batch.
-    private static let idSize = MemoryLayout<UInt64>.size
-    /// The size of an item in a batch of versions: the ID, a timestamp and an origin.
-    private static let versionItemSize = 3 * MemoryLayout<UInt64>.size
-    /// The size of the length that precedes a key in a batch.
-    private static let keyLengthSize = MemoryLayout<UInt16>.size
 
-    /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
-    package init(firstID: UInt64, now: Instant) {
-        fastPath = FastPathRequestQueue(first: firstID)
-        hedging = ReadHedging(startingAt: now)
-    }
+    /// - Parameter firstID: The start of the request IDs; see `RequestQueue`.
+    package init(firstID: UInt64) { queue = RequestQueue(first: firstID) }
 
-    package var count: Int { generalPath.count + fastPath.count }
+    package var count: Int { queue.count }
 
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
-        fastPath.releaseSpareCapacity()
-        generalPath.releaseSpareCapacity()
+        queue.releaseSpareCapacity()
+        details.releaseSpareCapacity()
     }
 
-    // MARK: A GET on the fast path
+    @inline(__always)
+    private func key(at position: Position) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(queue.bytes(at: position))
+    }
 
-    // One replica supplies the value, which is this node if it has it. As many others as the
-    // consistency level requires return only their version.
+    // MARK: The kinds of read
 
-    /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
-    /// take the general path.
+    /// Starts a Redis connection's read, whose key is in its buffer. Returns false, without side
+    /// effects, if the read is bad, must wait or needs a coordinator. The caller must then submit a
+    /// `Request`.
     ///
     /// - Parameter command: The command whose reply the client wants, unless that is the value.
     package mutating func beginGet(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
-        _ id: RequestID,
-        as command: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
+        _ id: RequestID, as command: AtomicCommand? = nil, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
-        // The general path has the error for a bad key.
         guard GrepvineKey.isReadable(key) else { return false }
-        let access = command?.stringAccess ?? .value
-        // Sending the command to the value is cheaper than fetching the value.
-        guard !needsProjection(command, of: hash, context) else { return false }
         var id = id
         id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
-        let level = level ?? context.configuration.readConsistency
-        let end = context.operationDeadline
         // An earlier command of this connection on the key is in flight, and must end first.
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
-        guard
-            beginOnFastPath(
-                key, hash, level, id, until: end, usesFastReply: true, context)
-        else {
-            // No other replica was asked, perhaps because none is needed.
+        let level = level ?? context.configuration.readConsistency
+        if replica.canReadLocally(hash.partition, level, context) {
             return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
         }
-        attach(command, access)
+        guard let quorum = context.quorumRead(in: hash.partition, at: level) else { return false }
+        var read = PendingRead(
+            quorum: quorum, hash: hash, request: id, deadline: context.operationDeadline,
+            startedAt: context.now.instant)
+        if let command {
+            read.access = command.stringAccess
+            read.command = commands.insert(command)
+        }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
+        start(read, key, prepare: nil, defersLocalRead: true, context, replica)
         return true
     }
 
-    /// Starts a decoded read request on the fast path. Returns false if it must take the general
-    /// path.
-    package mutating func beginDecodedRead(
-        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID,
-        as command: AtomicCommand?, mode: ReadMode, until end: Instant, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        // Only the general path can ask a replica for a header alone.
-        guard mode != .header else { return false }
-        return key.bytes.withUnsafeBytes { bytes in
-            let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-            let access = command?.stringAccess ?? .value
-            guard !needsProjection(command, of: hash, context),
-                beginOnFastPath(
-                    bytes, hash, level, id, until: end, usesFastReply: false, context)
-            else { return false }
-            attach(command, access)
-            return true
-        }
-    }
-
-    /// Chooses the replicas to query, and queues a request for each. Returns false, without side
-    /// effects, if the read must take the general path.
-    ///
-    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
-    private mutating func beginOnFastPath(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        _ request: RequestID, until end: Instant, usesFastReply: Bool,
-        prepare: PaxosPrepareMessage? = nil, _ context: NodeContext
-    ) -> Bool {
-        let owners = context.routes.ownerCount(of: hash.partition)
-        // The fast path has only the usual levels, counts replies in a bit set, and has a bounded
-        // share of the pending reads.
-        guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
-            context.limits.allowsFastPath,
-            fastPath.count < context.limits.maxPendingOperations / Self.fastPathOperationsDivisor
-        else { return false }
-        let isLocalOwner = context.isOwner(of: hash.partition)
-        let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
-        // The local replica is enough, or the remote value is large. Such a value gains nothing
-        // from batching, and would use memory while buffered.
-        guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
-        else { return false }
-        costlyInvariant(
-            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
-            "a read takes the fast path, although a majority of \(hash.partition) is no quorum")
-        // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
-        var read = PendingFastRead(
-            request: request, hash: hash, level: owners == 1 ? .quorum : level,
-            startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
-            isLocalOwner: isLocalOwner, usesFastReply: usesFastReply,
-            prepareSize: UInt8(prepare?.batchedSize ?? 0))
-        /// The highest tail latency among the queried replicas, in nanoseconds.
-        var tailLatency: Int64 = 0
-        // Unless the value is local, the nearest replica sends it.
-        var valueSource: Int?
-        for _ in 0..<requiredReplies {
-            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
-            if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
-            read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
-            tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
-        }
-        if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
-        if tailLatency < context.retryNanoseconds {
-            read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
-            hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
-        }
-        hedging.budget.recordRequest()
-        let id = fastPath.nextID
-        // Store the key in its wire form, after its length.
-        let size = Self.keyLengthSize + key.count + Int(read.prepareSize)
-        let start = fastPath.append(read, bytes: size)
-        start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
-        UnsafeMutableRawBufferPointer(start: start + Self.keyLengthSize, count: key.count)
-            .copyMemory(from: key)
-        prepare?.write(at: start + Self.keyLengthSize + key.count)
-        let item = UnsafeRawBufferPointer(start: start, count: size)
-        for rotation in 0..<owners {
-            let owner = context.routes.owner(rotation, of: hash.partition)
-            guard read.wasQueried(owner.preference) else { continue }
-            let kind = read.requestKind(forValue: valueSource == owner.preference)
-            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
-        }
-        return true
-    }
-
-    /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
-    /// table.
-    ///
-    /// Among equally fast replicas it prefers the next one by node ID, whatever the key. The reads
-    /// of one event loop iteration then share frames, and the load stays even.
-    private func nextOwner(
-        for read: PendingFastRead, _ context: NodeContext
-    ) -> (ownerIndex: Int, peer: Int)? {
-        var best: (ownerIndex: Int, peer: Int)?
-        var lowestRank = Int.max
-        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
-            let owner = context.routes.owner(rotation, of: read.hash.partition)
-            let ownerIndex = owner.preference
-            let peer = owner.peer
-            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
-            else { continue }
-            let rank = context.readRank(ofPeer: peer)
-            if rank < lowestRank {
-                best = (ownerIndex, peer)
-                lowestRank = rank
-            }
-        }
-        return best
-    }
-
-    /// Handles a replica's batch of versions. Returns false if the body is malformed.
-    package mutating func handleVersionBatchReply(
-        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        guard body.byteCount % Self.versionItemSize == 0 else { return false }
-        let peer = context.peers.position(of: owner)
-        var complete = spareBatch.take()
-        defer { spareBatch = complete }
-        for offset in stride(from: 0, to: body.byteCount, by: Self.versionItemSize) {
-            let id = body.word(at: offset)
-            guard let index = fastPath.index(of: id) else { continue }
-            if offset == 0 { recordLatency(of: owner, to: index, context) }
-            // The replicas disagree, or the reply is too late or otherwise cannot count.
-            guard
-                recordReply(body.version(at: offset + Self.idSize), of: index, from: peer, context)
-            else {
-                fallBack(index, context, replica)
-                continue
-            }
-            // The level needs more replies.
-            guard fastPath[index].isComplete else { continue }
-            // Only a read that looks up the local record gains from waiting for the prefetch below.
-            guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
-                completeFastRead(index, context, replica)
-                continue
-            }
-            complete.append(id, RecordStore.Prefetch(fastPath[index].hash, for: .value))
-        }
-        for index in complete.indices {
-            let id = complete.item(index, in: replica.store).id
-            if let index = fastPath.index(of: id) { completeFastRead(index, context, replica) }
-        }
-        return true
-    }
-
-    /// Handles a replica's batch of records. Returns false if the body is malformed.
-    package mutating func handleReadBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        let peer = context.peers.position(of: owner)
-        var offset = 0
-        while offset + Self.idSize < body.count {
-            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + Self.idSize)...])
-            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
-            let id = body.word(at: offset)
-            let isFirst = offset == 0
-            offset += Self.idSize + record.size
-            guard let index = fastPath.index(of: id) else { continue }
-            if isFirst { recordLatency(of: owner, to: index, context) }
-            recordValueSize(of: record.valueLength)
-            // The record is a tombstone or has another key or version, or the reply cannot count.
-            guard !record.isTombstone, record.hasKey(key(of: index)),
-                recordReply(record.version, of: index, from: peer, context)
-            else {
-                fallBack(index, context, replica)
-                continue
-            }
-            if fastPath[index].isComplete {
-                completeFastRead(index, with: record, context, replica)
-            } else {
-                _ = takeBufferedRecord(of: index)
-                fastPath[index].record = bufferedRecords.insert(Array(record.encoded))
-            }
-        }
-        return offset == body.count
-    }
-
-    /// Records the version that a replica returned. Returns false if the read must restart on the
-    /// general path.
-    ///
-    /// - Parameter peer: The replica's index in the peer table.
-    private mutating func recordReply(
-        _ version: GrepvineVersion, of index: Int, from peer: Int?, _ context: NodeContext
-    ) -> Bool {
-        // Do not trust a reply after the deadline: this node may have been paused, and the replica
-        // may have lost its data since.
-        guard context.now.instant < fastPath[index].deadline,
-            context.clock.observe(version.clock, at: context.now.wall),
-            let peer,
-            let ownerIndex = context.routes.preference(
-                ofPeer: peer, in: fastPath[index].hash.partition)
-        else { return false }
-        return fastPath[index].recordReply(version, from: ownerIndex)
-    }
-
-    /// Replies to the client with the value on which the replicas agree. Falls back to the general
-    /// path if the local replica disagrees.
-    ///
-    /// - Parameter found: The record that another replica has sent; by default the buffered one.
-    private mutating func completeFastRead(
-        _ index: Int, with found: RecordView? = nil, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if let buffered = takeBufferedRecord(of: index), found == nil {
-            // The record was validated when it arrived.
-            return buffered.withUnsafeBytes {
-                let record = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
-                completeFastRead(index, with: record, context, replica)
-            }
-        }
-        let read = fastPath[index]
-        read.assertQuorum(of: context.routes.ownerCount(of: read.hash.partition))
-        guard read.quorumRead == nil else {
-            return completeFastQuorumRead(index, context, replica)
-        }
-        var found = found
-        if read.isLocalOwner {
-            let key = key(of: index)
-            let record = replica.load(key, read.hash, for: read.access, context)
-            let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            // The local replica is recovering or has another version, or a transaction has locked the
-            // key.
-            guard let reply, read.agrees(with: reply.version), !replica.promises.isLocked(read.hash)
-            else { return fallBack(index, context, replica) }
-            found = reply.state == .value ? record : nil
-        }
-        costlyInvariant(
-            found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
-            "a read returns a value whose version the other owners have not confirmed")
-        let command = read.command.map { commands.take($0) }
-        if found != nil, context.countsReads(of: read.request.session), command?.touchesKey != false
-        {
-            replica.countRead(of: key(of: index), read.hash, context)
-        }
-        fastPath.finish(at: index)
-        if found == nil {
-            replica.countMiss(read.hash, context)
-        } else {
-            context.metrics.reads.hits += 1
-        }
-        Self.replyWithRecord(
-            found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
-            as: command, usesFastReply: read.usesFastReply, context, replica)
-    }
-
-    /// Replies to a client with a record, or with what its command makes of the record.
-    @inline(__always)
-    private static func replyWithRecord(
-        _ found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
-        usesFastReply: Bool, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if let command, let reply = found?.reply(to: command, context) {
-            context.reply(.atomic(reply, .zero), to: id)
-        } else if usesFastReply, let found, !found.contentType.isChunked,
-            found.valueLength <= maxFastPathValueSize
-        {
-            context.replies.add(found, of: replica.store, to: id)
-        } else if usesFastReply, found == nil {
-            context.replies.add(fastPath: .absent, to: id)
-        } else if let found, found.contentType.isChunked {
-            context.reply(
-                with: StoredEntry(found, mayBeStale: mayBeStale), of: GrepvineKey(Array(found.key)),
-                to: .init(id, as: command))
-        } else {
-            context.reply(.entry(found.map { StoredEntry($0, mayBeStale: mayBeStale) }), to: id)
-        }
-    }
-
-    /// Replies to a Redis read for which the local replica is enough. Returns false if it is not.
+    /// Replies to a Redis read that needs no other owner. Returns false if it does after all.
     private static func replyLocally(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
         to id: RequestID, as command: AtomicCommand?, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard context.limits.allowsFastPath else { return false }
         var found: RecordView?
         switch replica.readLocally(
             key, hash.partition, hash, level: level, access: command?.stringAccess ?? .value,
@@ -401,140 +119,71 @@ package struct ReadPath: ~Copyable {
         // The reply releases the key, unless the read goes on to fetch chunks.
         context.replies.order.markBusy(id.keyOrderTicket)
         let isStale = !context.isUnreplicated(hash.partition)
-        replyWithRecord(
-            found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context,
-            replica)
+        reply(with: found, mayBeStale: isStale, to: id, as: command, context, replica)
         return true
     }
 
-    /// Whether another node should evaluate a command, which only the general path can ask for.
-    /// While remote values are small, batching saves more than a projection.
-    @inline(__always)
-    private func needsProjection(
-        _ command: AtomicCommand?, of hash: KeyHash, _ context: NodeContext
-    ) -> Bool {
-        guard let command, !context.isOwner(of: hash.partition) else { return false }
-        return valueSizeEstimate > Self.minEstimate && Projection(command) != nil
-    }
-
-    /// Gives the read that has just begun the command whose reply its client wants.
-    @inline(__always)
-    private mutating func attach(_ command: AtomicCommand?, _ access: StringAccess) {
-        guard let command else { return }
-        let index = fastPath.indices.upperBound - 1
-        fastPath[index].command = commands.insert(command)
-        fastPath[index].access = access
-    }
-
-    private func key(of index: Int) -> UnsafeRawBufferPointer {
-        let start = fastPath.start(of: index)
-        let count = UInt16(littleEndian: start.loadUnaligned(as: UInt16.self))
-        return UnsafeRawBufferPointer(start: start + Self.keyLengthSize, count: Int(count))
-    }
-
-    private func recordLatency(of owner: NodeID, to index: Int, _ context: NodeContext) {
-        context.recordReply(from: owner, after: context.now.instant - fastPath[index].startedAt)
-    }
-
-    private mutating func takeBufferedRecord(of index: Int) -> [UInt8]? {
-        fastPath[index].record.take().map { bufferedRecords.take($0) }
-    }
-
-    // MARK: The reads of Paxos rounds, transactions and WATCH
-
-    // The first two share the fast path with GET, and restart on the general path under the same
-    // ballot.
-
-    /// Starts a read for a Paxos round or a transaction, which is phase 1 if it has a ballot.
-    package mutating func beginQuorumRead(
+    /// Starts a read at any level. Fails it at once if too few replicas are reachable or too many
+    /// reads are pending.
+    package mutating func begin(
         _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let hasBegun = request.key.bytes.withUnsafeBytes { key in
-            beginFastQuorumRead(request, key, context, replica)
+        let hash = request.localCopy?.queue.hash ?? replica.store.hash(of: request.key)
+        let counted =
+            request.atLeast == .zero && request.purpose.owner == nil
+            ? context.quorumRead(in: hash.partition, at: request.level) : nil
+        let quorum = counted ?? QuorumRead(Self.coordinator(for: request, hash.partition, context))
+        if let failure = refusal(of: quorum, in: hash.partition, context) {
+            let isOverdue = request.deadline <= context.now.instant
+            return report(
+                .failed(failure), of: request, quorum, isOverdue: isOverdue, context, replica)
         }
-        if !hasBegun { beginGeneralQuorumRead(request, context, replica) }
+        let read = PendingRead(
+            quorum: quorum, hash: hash, deadline: request.deadline, startedAt: context.now.instant,
+            details: details.insert(request))
+        // A promise is made at once, and a local copy is known to be current only now.
+        let defersLocalRead = request.ballot == nil && request.localCopy == nil
+        request.key.bytes.withUnsafeBytes {
+            start(
+                read, $0, prepare: request.prepare, defersLocalRead: defersLocalRead, context,
+                replica)
+        }
     }
 
-    /// Returns false, without side effects, if the read must take the general path.
-    private mutating func beginFastQuorumRead(
-        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        let hash =
-            request.localCopy?.queue.hash
-            ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-        let prepare = request.ballot.map(request.purpose.prepare(under:))
-        // A batch cannot carry a minimum version, or wait for another promise. A retry is likely to
-        // meet one.
-        guard request.atLeast == .zero, !request.isRetry,
-            mayBatch(request, key, hash, context, replica),
-            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
-            beginOnFastPath(
-                key, hash, .quorum, .none, until: request.deadline,
-                usesFastReply: false, prepare: prepare, context)
-        else { return false }
-        let index = fastPath.indices.upperBound - 1
-        fastPath[index].quorumRead = quorumReads.insert(request)
-        fastPath[index].hasLocalVersion = request.localCopy != nil
-        if let prepare,
-            replica.promise(prepare, on: key, hash, sharing: request.key, context) == nil
+    @inline(never)
+    private static func coordinator(
+        for request: QuorumReadRequest, _ partition: Partition, _ context: NodeContext
+    ) -> ReadCoordinator {
+        let owners =
+            request.purpose.owner.map { [$0] }
+            ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
+        return ReadCoordinator(
+            owners: owners,
+            rule: request.purpose.owner == nil ? context.quorumRule(of: partition) : .majority,
+            level: request.level, local: context.localQuorum(of: partition, at: request.level),
+            atLeast: request.atLeast)
+    }
+
+    private func refusal(
+        of quorum: borrowing QuorumRead, in partition: Partition, _ context: NodeContext
+    ) -> QuorumFailure? {
+        // A read that cannot reach its level fails at once, instead of at its deadline.
+        if quorum.hasCoordinator, case let coordinator = quorum.coordinator,
+            let failure = QuorumFailure.ifUnavailable(
+                owners: coordinator.owners, rule: coordinator.rule, level: quorum.level,
+                local: context.localQuorum(of: partition, at: quorum.level),
+                isLive: { context.isReachable($0) })
         {
-            fallBack(index, context, replica)
+            return failure
         }
-        return true
-    }
-
-    private func mayBatch(
-        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        switch request.purpose {
-        case .atomic: request.localCopy != nil
-        // The general path limits the memory that large values take, and reports stable points.
-        case .transaction(_, _, removalBound: nil):
-            context.isOwner(of: hash.partition)
-                && (!replica.store.hasLargeRecords
-                    || replica.store.find(key, hash)?.valueLength ?? 0
-                        <= (request.projection == nil
-                            ? Self.maxFastPathValueSize : Projection.maxPlainSize))
-        default: false
-        }
-    }
-
-    /// Reports a read for which enough other replicas have returned the same version. Falls back to
-    /// the general path if the local replica disagrees.
-    private mutating func completeFastQuorumRead(
-        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let read = fastPath[index]
-        fastPath.finish(at: index)
-        guard let request = read.quorumRead.map({ quorumReads.take($0) }),
-            let version = read.version
-        else { invariantFailure("a complete quorum read lacks its request or version") }
-        if let (localVersion, queue) = request.localCopy {
-            // The round has evaluated its commands on a copy that the quorum does not confirm.
-            guard localVersion == version else {
-                return beginGeneralQuorumRead(request, context, replica)
-            }
-            return context.emit(.localCopyConfirmed(queue))
-        }
-        // The key has been locked or changed here since the read began.
-        guard request.ballot != nil || !replica.promises.isLocked(read.hash),
-            let local = replica.localCopy(of: request.key, read.hash, context),
-            local.storedVersion == version
-        else { return beginGeneralQuorumRead(request, context, replica) }
-        context.emit(.readFinished(request.key, request.purpose, local))
-    }
-
-    private mutating func beginGeneralQuorumRead(
-        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let level = request.purpose.level
-        beginOnGeneralPath(
-            request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
-            projection: level == .localQuorum
-                ? .reply(AtomicCommand("exists")) : request.projection,
-            purpose: request.purpose, deadline: request.deadline, context, replica)
+        // The queue is bounded (rule W6).
+        guard
+            count >= context.limits.maxPendingOperations
+                || bytesHeld > context.limits.maxPendingBytes
+        else { return nil }
+        context.metrics.overloaded += 1
+        return .tooManyPending(
+            owners: context.topology?.owners(of: partition).count ?? 0, quorum.level)
     }
 
     /// Reads a key at QUORUM for WATCH, and replies with the version that `Transaction.watched`
@@ -543,326 +192,394 @@ package struct ReadPath: ~Copyable {
         _ key: GrepvineKey, _ id: RequestID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
-        beginOnGeneralPath(
-            key, level: .quorum, projection: .header, purpose: .watch(id, earlier: earlier),
-            deadline: context.operationDeadline, context, replica)
+        let request = QuorumReadRequest(
+            key, for: .watch(id, earlier: earlier), projection: .header,
+            until: context.operationDeadline)
+        begin(request, context, replica)
     }
 
-    // MARK: From the fast path to the general path
+    // MARK: Asking the owners
 
-    /// Restarts a fast-path read on the general path.
-    mutating func fallBack(_ index: Int, _ context: NodeContext, _ replica: LocalReplica) {
-        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
-        defer { context.enter(outer) }
-        _ = takeBufferedRecord(of: index)
-        if let request = fastPath[index].quorumRead.map({ quorumReads.take($0) }) {
-            fastPath.finish(at: index)
-            return beginGeneralQuorumRead(request, context, replica)
-        }
-        let request = fastPath[index].request
-        let deadline = fastPath[index].deadline
-        let level = fastPath[index].level
-        let key = GrepvineKey(Array(key(of: index)))
-        let command = fastPath[index].command.map { commands.take($0) }
-        let client = ClientRead([.init(request, as: command)], mode: .value)
-        fastPath.finish(at: index)
-        beginOnGeneralPath(
-            key, level: level, projection: client.projection, purpose: .get(client),
-            deadline: deadline, context, replica)
-    }
-
-    /// Moves reads that have waited for the retry interval to the general path, which retries each
-    /// of them individually, and hedges the slow ones.
-    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
-        let cutoff = context.now.instant - context.timeouts.retry
-        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            recordTimeout(of: fastPath[oldest], context)
-            fallBack(oldest, context, replica)
-        }
-        hedgeSlowReads(context, replica)
-    }
-
-    /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
-    package mutating func nextWake(_ context: NodeContext) -> Instant {
-        let hedge = hedging.timers.nextDeadline ?? .distantFuture
-        guard let oldest = fastPath.oldest else { return hedge }
-        let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
-        return min(min(hedge, hedging.nextFastPathHedge), Instant(nanoseconds: timeout))
-    }
-
-    /// Records a timeout for each queried replica that has not replied.
-    mutating func recordTimeout(of read: PendingFastRead, _ context: NodeContext) {
-        let owners = context.topology?.owners(of: read.hash.partition) ?? []
-        for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
-            context.recordTimeout(of: owner)
-        }
-    }
-
-    // MARK: The general path
-
-    /// Starts a read at any level. Fails it immediately if too few replicas are reachable or too
-    /// many reads are pending.
-    ///
-    /// - Parameter projection: A result that serves the reader as well as the value.
-    package mutating func beginOnGeneralPath(
-        _ key: GrepvineKey, level: GrepvineConsistency, atLeast: GrepvineVersion? = nil,
-        ballot: GrepvineVersion? = nil,
-        projection: Projection? = nil, purpose: PendingRead.Purpose, deadline: Instant,
-        _ context: NodeContext,
-        _ replica: LocalReplica
+    /// Queues a read, and sends its first requests.
+    @inline(__always)
+    private mutating func start(
+        _ read: consuming PendingRead, _ key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?,
+        defersLocalRead: Bool, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let partition = Partition(of: key)
-        let owners =
-            purpose.owner.map { [$0] }
-            ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
-        let local = context.localQuorum(of: partition, at: level)
-        var read = PendingRead(
-            key: key, partition: partition,
-            coordinator: ReadCoordinator(
-                owners: owners,
-                rule: purpose.owner == nil ? context.quorumRule(of: partition) : .majority,
-                level: level, local: local,
-                atLeast: atLeast ?? .zero),
-            ballot: ballot, purpose: purpose, deadline: deadline, startedAt: context.now.instant)
-        // A read that cannot reach its level fails at once, instead of at its deadline.
-        if let quorumFailure = QuorumFailure.ifUnavailable(
-            owners: owners, rule: read.coordinator.rule, level: level, local: local,
-            isLive: { context.isReachable($0) })
-        {
-            return reportOutcome(of: read, .failed(quorumFailure), context, replica)
+        while queue.length > Self.backlogLength, queue.isMostlyVacant, let oldest = queue.oldest {
+            setAside(oldest, context)
         }
-        // The queue is bounded (rule W6).
-        guard generalPath.count < context.limits.maxPendingOperations,
-            bytesHeld <= context.limits.maxPendingBytes
-        else {
-            context.metrics.overloaded += 1
-            return reportOutcome(
-                of: read, .failed(.tooManyPending(owners, level)), context, replica)
+        if queue.oldest == nil { nextHedge = .distantFuture }
+        let partition = read.hash.partition
+        let isLocalOwner = context.isOwner(of: partition)
+        let position = queue.append(read, size: key.count)
+        queue.bytes(at: position).copyMemory(from: key)
+        if !isLocalOwner, valueSizeEstimate > Self.maxSmallValueSize {
+            hold(valueSizeEstimate, at: position)
         }
-        let id = context.nextID()
-        let requests = read.coordinator.start()
-        invariant(
-            requests.count(where: \.wantsValue) == 1, rule: "R1",
-            "a read starts with the requests \(requests)")
-        if !owners.contains(context.id) { read.bytes = valueSizeEstimate }
-        if projection?.isWorthSending == true { read.projection = projection }
-        bytesHeld += read.bytes
-        generalPath[id] = read
-        context.timers.add(.read(ReadID(id)), due: context.now.instant + context.timeouts.retry)
-        sendRequests(requests, for: id, context, replica)
-        scheduleHedge(of: id, context)
-    }
-
-    /// Sends requests to replicas, and handles the results that are known immediately: the local
-    /// replica's reply, and unreachable replicas.
-    private mutating func sendRequests(
-        _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        guard let key = generalPath[id]?.key, let deadline = generalPath[id]?.deadline else {
-            return
+        let id = queue.id(at: position)
+        guard !queue[position].quorum.hasCoordinator else {
+            return startCoordinator(id, context, replica)
         }
-        let outer = context.enter(callerOf: CallID(.read, id))
-        defer { context.enter(outer) }
-        let promise = generalPath[id]?.promise
-        var localRequest: ReadCoordinator.ReplicaRequest?
-        var unreachable: [NodeID] = []
-        for request in requests {
-            generalPath[id]?.outstanding.append(request)
-            guard request.owner != context.id else {
-                localRequest = request
+        queue[position].defersLocalRead = isLocalOwner
+        var isSent = true
+        /// The highest tail latency among the peers that are asked, in nanoseconds.
+        var tailLatency: Int64 = 0
+        for rotation in 0..<context.routes.ownerCount(of: partition) {
+            let owner = context.routes.owner(rotation, of: partition)
+            guard owner.peer >= 0, queue[position].quorum.wasAsked(owner.preference) else {
                 continue
             }
-            let isSent: Bool
-            if request.wantsValue, promise == nil, let projection = generalPath[id]?.projection {
-                let message = ProjectedReadMessage(projection, of: key)
-                isSent = context.send(message, id, to: request.owner, deadline: deadline)
-            } else if var promise {
-                promise.wantsValue = request.wantsValue
-                let body = promise.encoded(key: key.bytes)
-                isSent = context.send(.prepare, id, body, to: request.owner, deadline: deadline)
-            } else {
-                let body = ReadMessage.encoded(wantsValue: request.wantsValue, key: key.bytes)
-                isSent = context.send(.read, id, body, to: request.owner, deadline: deadline)
+            let wantsValue = queue[position].quorum.wasAskedForValue(owner.preference)
+            if !ask(peerAt: owner.peer, position, id, wantsValue: wantsValue, prepare, context) {
+                isSent = false
             }
-            if !isSent { unreachable.append(request.owner) }
+            tailLatency = max(tailLatency, context.peers.all[owner.peer].health.tail.nanoseconds)
         }
-        if let localRequest {
-            readLocalReplica(
-                wantsValue: localRequest.wantsValue, for: id, mayWait: true, context, replica)
-        }
-        for owner in unreachable {
-            handleFailure(.unreachable, of: id, from: owner, context, replica)
+        // A request that has not fitted into an outbox is hedged without delay.
+        if tailLatency > 0 { scheduleHedge(at: position, after: isSent ? tailLatency : 0, context) }
+        guard isLocalOwner else { return }
+        // A local replica that does not count must be replaced at once.
+        if !defersLocalRead || queue[position].quorum.missingReplies == 1
+            || !replica.partitions.countsForQuorum(partition)
+        {
+            readDeferredLocalReplica(at: position, context, replica)
         }
     }
 
-    /// Serves a read's request to this node's own replica.
+    /// Adds a request to the outbox of a peer. Returns false if it definitely will not be sent.
+    @inline(__always)
+    private func ask(
+        peerAt peer: Int, _ position: Position, _ id: UInt64, wantsValue: Bool,
+        _ prepare: PaxosPrepareMessage?, _ context: NodeContext
+    ) -> Bool {
+        var item = ReadItem(
+            id: id, key: key(at: position), wantsValue: wantsValue, prepare: prepare)
+        let outbox = context.peers.all[peer].outbox
+        guard wantsValue, prepare == nil, let projection = projection(at: position) else {
+            return outbox.add(item, context)
+        }
+        return projection.encoded().withUnsafeBytes {
+            item.projection = $0
+            return outbox.add(item, context)
+        }
+    }
+
+    @inline(__always)
+    private func projection(at position: Position) -> Projection? {
+        if let index = queue[position].details { return details[index].projection }
+        guard let index = queue[position].command, let projection = Projection(commands[index]),
+            projection.isWorthSending
+        else { return nil }
+        return projection
+    }
+
+    /// Reads the local replica of a read that is being counted.
+    @inline(__always)
+    private mutating func readDeferredLocalReplica(
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard queue[position].details == nil else {
+            return readLocalReplica(at: position, wantsValue: true, mayWait: true, context, replica)
+        }
+        // A connection's reply is written from the stored record.
+        let hash = queue[position].hash
+        let item = ReadItem(id: queue.id(at: position), key: key(at: position), wantsValue: true)
+        guard
+            case .reply(let status, let record)? = replica.serve(
+                item, hash, access: queue[position].access, for: .local(context), context),
+            queue[position].quorum.count(
+                status, hasValue: true, at: context.routes.ownPreference(in: hash.partition))
+                == .agreed
+        else { return createCoordinator(for: item.id, context, replica) }
+        complete(at: position, with: record, context, replica)
+    }
+
+    /// Serves a read's request to this node's own replica, after it has waited for a promise.
+    package mutating func resumeLocalRead(
+        _ id: UInt64, wantsValue: Bool, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let position = queue.position(of: id) else { return }
+        readLocalReplica(at: position, wantsValue: wantsValue, mayWait: false, context, replica)
+    }
+
+    /// Serves the request of a read with `details` to this node's own replica.
     ///
     /// - Parameter mayWait: Whether the read may wait for the key's current promise to end.
-    package mutating func readLocalReplica(
-        wantsValue: Bool, for id: UInt64, mayWait: Bool, _ context: NodeContext,
+    private mutating func readLocalReplica(
+        at position: Position, wantsValue: Bool, mayWait: Bool, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let key = generalPath[id]?.key, let partition = generalPath[id]?.partition else {
-            return
-        }
-        // The partition has moved away since the read began.
-        guard context.isOwner(of: partition) else {
-            return handleFailure(
-                .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, context,
-                replica)
-        }
-        if mayWait {
-            let prepare = generalPath[id]?.promise
-            let isDeferred = key.bytes.withUnsafeBytes {
-                replica.deferRead(
-                    of: $0, prepare: prepare, wantsValue: wantsValue, id, from: context.id,
-                    epoch: context.epoch, context)
+        queue[position].defersLocalRead = false
+        let id = queue.id(at: position)
+        let hash = queue[position].hash
+        let request = request(at: position)
+        let isCounted = !queue[position].quorum.hasCoordinator
+        let copy = isCounted ? request.localCopy?.version : nil
+        let item = ReadItem(
+            id: id, key: key(at: position), wantsValue: wantsValue, prepare: request.prepare)
+        let isLoaded = wantsValue && request.projection == nil && copy == nil
+        let answer = replica.serve(
+            item, hash, access: isLoaded ? .value : nil, for: .local(context), mayWait: mayWait,
+            sharing: request.key, context)
+        switch answer {
+        // The replica has `resumeLocalRead` called when the promise has ended.
+        case nil: createCoordinator(for: id, context, replica)
+        case .notOwner?:
+            handleFailure(
+                .notOwner(epoch: context.epoch), of: id, from: context.id, context, replica)
+        case .rejected?:
+            handleFailure(.refused(.conflict), of: id, from: context.id, context, replica)
+        case .reply(let status, let stored)?:
+            var record: Record?
+            if wantsValue, status.isStoredRecord, status.version != copy {
+                record =
+                    isLoaded
+                    ? stored?.record(of: request.key)
+                    : replica.record(of: request.key, hash, status, as: request.projection, context)
             }
-            // The replica calls this method again when the promise has ended.
-            if isDeferred { return }
+            let progress =
+                isCounted
+                ? queue[position].quorum.count(
+                    status, hasValue: record != nil || status.version == copy,
+                    at: context.routes.ownPreference(in: hash.partition)) : .disputed
+            switch progress {
+            case .agreed: finishCounted(at: position, with: record, context, replica)
+            case .incomplete:
+                if let record { hold(.record(record), record.value.count, at: position) }
+            case .disputed:
+                decide(
+                    ReplicaReadReply(status, record: record), of: id, from: context.id, context,
+                    replica)
+            }
         }
-        if let promise = generalPath[id]?.promise,
-            !key.bytes.withUnsafeBytes({
-                replica.handlePrepare(promise, on: $0, partition, context)
-            })
-        {
-            return handleFailure(.refused(.conflict), of: id, from: context.id, context, replica)
-        }
-        var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
-        if generalPath[id]?.ballot == nil, replica.promises.isLocked(replica.store.hash(of: key)) {
-            reply.markProvisional()
-        }
-        if !reply.isRecovering {
-            replica.checkCountingReply(to: generalPath[id]?.promise, replica.store.hash(of: key))
-        }
-        let projection = wantsValue ? generalPath[id]?.projection : nil
-        let isProjected =
-            projection.map { replica.project($0, ofString: key, into: &reply, context) } ?? false
-        if !isProjected, reply.isStoredRecord, wantsValue {
-            reply.record = replica.loadRecord(key, partition, context)
-        }
-        handleReadReply(reply, of: id, from: context.id, context, replica)
     }
 
-    /// Handles a replica's reply to a read. `reply` is nil if the node reports that it does not own
-    /// the key.
-    package mutating func handleReadReply(
-        _ reply: ReplicaReadReply?, of id: UInt64, from owner: NodeID,
+    private func request(at position: Position) -> QuorumReadRequest {
+        guard let index = queue[position].details else { invariantFailure("a read has no details") }
+        return details[index]
+    }
+
+    // MARK: Replies
+
+    /// Handles a replica's `readBatchReply`. Returns false if the body is malformed.
+    package mutating func handleReplies(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let peer = context.peers.position(of: owner)
+        var due = spareBatch.take()
+        defer { spareBatch = due }
+        var reader = BatchFrameReader(body)
+        var isValid = true
+        var hasSample = false
+        while !reader.isAtEnd {
+            guard let item = ReadReplyItem(from: &reader) else {
+                isValid = false
+                break
+            }
+            // The read has finished without this reply.
+            guard let position = queue.position(of: item.id) else { continue }
+            guard case .reply(let status, let record) = item.answer else {
+                // An owner in another epoch is left to the hedge, the retry or the new topology
+                // (rule M1).
+                if case .rejected = item.answer {
+                    handleFailure(.refused(.conflict), of: item.id, from: owner, context, replica)
+                }
+                continue
+            }
+            guard record?.hasKey(key(at: position)) != false else { continue }
+            if !hasSample, queue[position].isTimed {
+                hasSample = true
+                context.recordReply(
+                    from: owner, after: context.now.instant - queue[position].startedAt)
+            }
+            if let record { recordValueSize(of: record.fullValueLength) }
+            _ = context.clock.observe(status.version.clock, at: context.now.wall)
+            switch count(status, record, from: peer, at: position, context) {
+            case .agreed: complete(at: position, with: record, context, replica)
+            case .incomplete:
+                // The local replica is read afterwards, so that its records can be prefetched.
+                guard queue[position].defersLocalRead, queue[position].quorum.missingReplies == 1
+                else { continue }
+                due.append(item.id, RecordStore.Prefetch(queue[position].hash, for: .value))
+            case .disputed:
+                let reply = ReplicaReadReply(status, record: record?.record)
+                decide(reply, of: item.id, from: owner, context, replica)
+            }
+        }
+        for index in due.indices {
+            guard let position = queue.position(of: due.item(index, in: replica.store).id),
+                queue[position].defersLocalRead
+            else { continue }
+            readDeferredLocalReplica(at: position, context, replica)
+        }
+        return isValid
+    }
+
+    /// Counts a peer's reply, and holds its value if the read goes on. A reply after the deadline
+    /// does not count: this node may have been paused, and the replica may have lost its data since.
+    @inline(__always)
+    private mutating func count(
+        _ status: ReplicaReadStatus, _ record: RecordView?, from peer: Int?, at position: Position,
+        _ context: NodeContext
+    ) -> QuorumRead.Progress {
+        guard context.now.instant < queue[position].deadline, let peer,
+            let index = context.routes.preference(ofPeer: peer, in: queue[position].hash.partition),
+            // The result of a client's read at an owner is the local record; see `foreignResults`.
+            !queue[position].defersLocalRead || queue[position].quorum.missingReplies > 1
+        else { return .disputed }
+        let progress = queue[position].quorum.count(status, hasValue: record != nil, at: index)
+        if progress == .incomplete, status.state == .value, let record, queue[position].value == nil
+        {
+            let value: PendingRead.HeldValue =
+                queue[position].details == nil
+                ? .encoded(Array(record.encoded)) : .record(record.record)
+            hold(value, record.valueLength, at: position)
+        }
+        return progress
+    }
+
+    private mutating func hold(_ value: PendingRead.HeldValue, _ size: Int, at position: Position) {
+        queue[position].value = values.insert(value)
+        hold(size, at: position)
+    }
+
+    private mutating func hold(_ bytes: Int, at position: Position) {
+        queue[position].bytes += bytes
+        bytesHeld += bytes
+    }
+
+    private mutating func takeHeldRecord(at position: Position) -> Record? {
+        switch queue[position].value.take().map({ values.take($0) }) {
+        case nil: nil
+        case .record(let record)?: record
+        case .encoded(let bytes)?:
+            bytes.withUnsafeBytes { RecordView(start: $0.baseAddress.unsafelyUnwrapped).record }
+        }
+    }
+
+    /// Ends a read whose owners agree.
+    ///
+    /// - Parameter record: The record of the last reply, if it has one.
+    private mutating func complete(
+        at position: Position, with record: RecordView?, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        let isLive = queue[position].quorum.status.state == .value
+        guard queue[position].details == nil, record?.isProjection != true else {
+            addDetails(at: position)
+            return finishCounted(
+                at: position, with: isLive ? record?.record : nil, context, replica)
+        }
+        if record == nil, let index = queue[position].value, case .encoded(let held) = values[index]
+        {
+            // The record was validated when it arrived.
+            return held.withUnsafeBytes {
+                let record = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
+                complete(at: position, with: record, context, replica)
+            }
+        }
+        let found = isLive ? record : nil
+        invariant(
+            !isLive || found?.version == queue[position].quorum.status.version, rule: "R2",
+            "a read returns a value whose version the other owners have not confirmed")
+        let id = queue[position].request
+        let hash = queue[position].hash
+        let mayBeStale = queue[position].quorum.mayBeStale
+        let command = queue[position].command.map { commands.take($0) }
+        if found == nil {
+            replica.countMiss(hash, context)
+        } else {
+            context.metrics.reads.hits += 1
+            if context.countsReads(of: id.session), command?.touchesKey != false {
+                replica.countRead(of: key(at: position), hash, context)
+            }
+        }
+        remove(at: position)
+        Self.reply(with: found, mayBeStale: mayBeStale, to: id, as: command, context, replica)
+    }
+
+    /// Replies to a Redis connection with a record, or with what its command makes of the record.
+    @inline(__always)
+    private static func reply(
+        with found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        // A replica answers a batched request singly if its reply is unusual, so the read starts
-        // again.
-        if let index = fastPath.index(of: id) { return fallBack(index, context, replica) }
-        // The read has finished without this reply.
-        guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
-        // Do not trust a reply after the deadline: this node may have been paused, and the replica
-        // may have lost its data since.
-        guard !isOverdue else { return handleTimer(ReadID(id), context, replica) }
-        // The replica is in another epoch. The read restarts when this node adopts that epoch, and
-        // is hedged or resent if the replica is behind (rule M1).
-        guard var reply else { return }
-        if reply.isProvisional, let read = generalPath[id] {
-            if case .atomic = read.purpose, read.ballot != nil {
-                generalPath[id]?.purpose = .atomic(rewrites: true)
-            } else if !read.coordinator.mayBeStale, read.purpose.owner == nil, !context.isSoleOwner
-            {
-                return handleFailure(.refused(.conflict), of: id, from: owner, context, replica)
-            }
-            reply.isRecovering = false
-        }
-        if let startedAt = generalPath[id]?.startedAt {
-            context.recordReply(from: owner, after: context.now.instant - startedAt)
-        }
-        // A duplicate version-only reply does not satisfy an outstanding request for the value.
-        let isComplete = reply.isComplete
-        generalPath[id]?.outstanding.removeAll {
-            $0.owner == owner && (isComplete || !$0.wantsValue)
-        }
-        _ = context.clock.observe(reply.version.clock, at: context.now.wall)
-        let bytes = reply.record?.value.count ?? 0
-        generalPath[id]?.bytes += bytes
-        bytesHeld += bytes
-        if isComplete, owner != context.id {
-            recordValueSize(of: reply.record?.projected?.length ?? bytes)
-        }
-        if let step = generalPath[id]?.coordinator.receive(reply, from: owner) {
-            proceed(id, step, context, replica)
+        guard let found else { return context.replies.add(.absent, to: id) }
+        if let command, let reply = found.reply(to: command, context) {
+            context.reply(.atomic(reply, .zero), to: id)
+        } else if found.contentType.isChunked {
+            context.reply(
+                with: StoredEntry(found, mayBeStale: mayBeStale), of: GrepvineKey(Array(found.key)),
+                to: .init(id, as: command))
+        } else if found.valueLength <= maxSmallValueSize {
+            context.replies.add(found, of: replica.store, to: id)
+        } else {
+            context.reply(.entry(StoredEntry(found, mayBeStale: mayBeStale)), to: id)
         }
     }
 
-    /// Takes the step that a read's coordinator has decided on.
-    private mutating func proceed(
-        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
+    /// Ends a read with `details` whose owners agree.
+    private mutating func finishCounted(
+        at position: Position, with record: Record?, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        switch step {
-        case .wait: break
-        case .send(let requests): sendRequests(requests, for: id, context, replica)
-        // A projection cannot repair a replica, so the read starts again without it.
-        case .readRepair(let reply, _) where reply.isProjected:
-            restart(remove(id), context, replica)
-        // The read's reply waits for the repair of the stale members of its quorum.
-        case .readRepair(let reply, let owners):
-            guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
-            for owner in owners { sendRepair(to: owner, with: record, for: id, context) }
-        case .reconcile:
-            guard let read = generalPath[id] else { invariantFailure("read \(id) is unknown") }
-            context.markDirty(read.partition)
-            // A plain read waits for its retry timer. A round's promise would block the copy.
-            if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
-                proceed(id, step, context, replica)
-            }
-        case .finish(let outcome):
-            let read = remove(id)
-            // A read under a ballot needs no background repair, because its command is about to
-            // rewrite the key.
-            if read.ballot == nil { repairInBackground(read, context) }
-            reportOutcome(of: read, outcome, context, replica)
+        let record = record ?? takeHeldRecord(at: position)
+        let quorum = queue[position].quorum
+        let request = takeRequest(at: position)
+        if let (version, commands) = request.localCopy, version == quorum.status.version {
+            return context.emit(.localCopyConfirmed(commands))
         }
+        invariant(
+            quorum.status.state != .value || record?.version == quorum.status.version, rule: "R2",
+            "a read returns a value whose version the other owners have not confirmed")
+        report(quorum.status.outcome(with: record), of: request, quorum, context, replica)
     }
 
     /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
     /// write that follows, or notifies the requesting component.
-    private mutating func reportOutcome(
-        of read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+    private mutating func report(
+        _ outcome: ReadCoordinator.Outcome, of request: QuorumReadRequest,
+        _ quorum: borrowing QuorumRead, isOverdue: Bool = false, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
             // The read has already waited, for a lock or for anti-entropy.
-            if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
-                return restart(read, context, replica)
+            if quorumFailure.code == .conflict, request.waitsForPromises, !isOverdue {
+                return restart(request, context, replica)
             }
             failure = .failure(context.failure(for: quorumFailure))
         }
-        switch read.purpose {
+        switch request.purpose {
         case .get, .trackedGet:
-            if failure == nil { compareWithLocalRecord(outcome, of: read, context, replica) }
+            guard failure == nil, quorum.hasCoordinator else { break }
+            compareWithLocalRecord(outcome, of: request.key, context, replica)
         default: break
         }
-        switch read.purpose {
+        switch request.purpose {
         case .transaction(_, _, let bound?)
-        where outcome == .absent && read.coordinator.stablePoint > bound:
-            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
-            return context.emit(.readFinished(read.key, read.purpose, removed))
+        where outcome == .absent && quorum.stablePoint > bound:
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(quorum.stablePoint))
+            return context.emit(.readFinished(request.key, request.purpose, removed))
         // An owner reports the eviction of an old version as absence.
         case .deltaBase where outcome == .absent, .feed where outcome == .absent:
-            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
-            return context.emit(.readFinished(read.key, read.purpose, removed))
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(quorum.stablePoint))
+            return context.emit(.readFinished(request.key, request.purpose, removed))
         case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed,
             .trackedGet:
-            return context.emit(.readFinished(read.key, read.purpose, outcome))
+            return context.emit(.readFinished(request.key, request.purpose, outcome))
         case .get(let client):
             if let failure {
                 for reader in client.readers { context.reply(failure, to: reader.id) }
             } else {
-                let isStale = read.coordinator.mayBeStale
-                client.reply(with: outcome, of: read.key, mayBeStale: isStale, context, replica)
+                let isStale = quorum.mayBeStale
+                client.reply(with: outcome, of: request.key, mayBeStale: isStale, context, replica)
             }
-        case .watch(let request, let earlier):
-            let bound = max(earlier, read.coordinator.lowestStablePoint)
+        case .watch(let id, let earlier):
+            let bound = max(earlier, quorum.lowestStablePoint)
             context.reply(
-                failure ?? .atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
+                failure ?? .atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: id)
         case .delete(var client):
             client.existed = outcome.liveRecord != nil
             if let failure {
@@ -876,26 +593,342 @@ package struct ReadPath: ~Copyable {
     }
 
     private mutating func compareWithLocalRecord(
-        _ outcome: ReadCoordinator.Outcome, of read: PendingRead, _ context: NodeContext,
+        _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard context.isOwner(of: read.partition) else { return }
-        let local = replica.store.find(read.key)
+        guard context.isOwner(of: Partition(of: key)) else { return }
+        let local = replica.store.find(key)
         let isLocal =
             outcome.version.map { $0 == local?.version }
             ?? (local?.isLive(at: context.now.wall) != true)
         if !isLocal { foreignResults += 1 }
     }
 
-    private mutating func remove(_ id: UInt64) -> PendingRead {
-        guard let read = generalPath.removeValue(forKey: id) else {
-            invariantFailure("read \(id) is unknown")
-        }
-        bytesHeld -= read.bytes
+    /// Removes a read, and returns what it was started for.
+    private mutating func takeRequest(at position: Position) -> QuorumReadRequest {
+        addDetails(at: position)
+        guard let index = queue[position].details else { invariantFailure("a read has no details") }
+        remove(at: position)
+        return details.take(index)
+    }
+
+    @inline(__always)
+    private mutating func remove(at position: Position) {
+        if let index = queue[position].value { _ = values.take(index) }
+        bytesHeld -= queue[position].bytes
+        queue.remove(at: position)
         invariant(
-            generalPath.isEmpty ? bytesHeld == 0 : bytesHeld >= 0, rule: "W6",
-            "\(generalPath.count) reads hold \(bytesHeld) bytes")
-        return read
+            count == 0 ? bytesHeld == 0 : bytesHeld >= 0, rule: "W6",
+            "\(count) reads hold \(bytesHeld) bytes")
+    }
+
+    /// Describes a Redis connection's read like any other.
+    private mutating func addDetails(at position: Position) {
+        guard queue[position].details == nil else { return }
+        let command = queue[position].command.take().map { commands.take($0) }
+        let client = ClientRead([.init(queue[position].request, as: command)], mode: .value)
+        let request = QuorumReadRequest(
+            GrepvineKey(Array(key(at: position))), level: queue[position].quorum.level,
+            for: .get(client), projection: client.projection, until: queue[position].deadline)
+        queue[position].details = details.insert(request)
+    }
+
+    // MARK: Slow reads
+
+    // A read needs no timer while it is in the queue's order, whose oldest read is due first.
+
+    /// Starts the timers of the reads that have waited for the retry interval, and hedges those
+    /// that have waited longer than usual.
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = queue.oldest, queue[oldest].startedAt <= cutoff {
+            setAside(oldest, context)
+        }
+        guard nextHedge <= context.now.instant else { return }
+        var due: [UInt64] = []
+        var next = Instant.distantFuture
+        queue.visitInOrder { position in
+            let hedgeAt = queue[position].hedgeAt
+            if hedgeAt <= context.now.instant {
+                due.append(queue.id(at: position))
+            } else {
+                next = min(next, hedgeAt)
+            }
+        }
+        // Scan the reads at most once per millisecond, however many there are.
+        nextHedge = max(next, context.now.instant + TailLatencyEstimator.minEstimate)
+        for id in due { hedge(id, context, replica) }
+    }
+
+    /// When a read is due to be hedged, or the oldest one without a timer reaches the retry interval.
+    package func nextWake(_ context: NodeContext) -> Instant {
+        guard let oldest = queue.oldest else { return .distantFuture }
+        let timeout = queue[oldest].startedAt.nanoseconds + context.retryNanoseconds
+        return min(nextHedge, Instant(nanoseconds: timeout))
+    }
+
+    private mutating func setAside(_ position: Position, _ context: NodeContext) {
+        let due = queue[position].startedAt + context.timeouts.retry
+        context.timers.add(.read(ReadID(queue.id(at: position))), due: due)
+        _ = queue.setAside(position)
+    }
+
+    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica asked.
+    @inline(__always)
+    private mutating func scheduleHedge(
+        at position: Position, after nanoseconds: Int64, _ context: NodeContext
+    ) {
+        hedgeBudget.recordRequest()
+        // A later hedge is pointless, because the retry timer resends the requests by then.
+        guard nanoseconds < context.retryNanoseconds else { return }
+        let hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + nanoseconds)
+        queue[position].hedgeAt = hedgeAt
+        nextHedge = min(nextHedge, hedgeAt)
+    }
+
+    /// Asks one more replica, because the read is slower than usual. The first reply to arrive is
+    /// used (rule R3).
+    private mutating func hedge(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
+        guard let position = queue.position(of: id) else { return }
+        queue[position].hedgeAt = .distantFuture
+        let quorum = queue[position].quorum
+        let partition = queue[position].hash.partition
+        let next = quorum.hasCoordinator ? nil : context.nextOwner(for: quorum, in: partition)
+        guard quorum.hasCoordinator ? quorum.canHedge : next != nil else { return }
+        // Hedges are limited, because they would add to an overload.
+        guard hedgeBudget.tryAcquire() else {
+            context.metrics.readHedgesDenied += 1
+            return
+        }
+        context.metrics.readHedges += 1
+        queue[position].isTimed = false
+        for peer in awaitedPeers(of: quorum, in: partition, context) {
+            context.peers.all[peer].health.tail.recordSlowReply()
+        }
+        guard let next else {
+            let request = queue[position].quorum.update { $0.hedge() }
+            return send(request.map { [$0] } ?? [], for: id, context, replica)
+        }
+        let wantsValue = !quorum.hasValue && !queue[position].defersLocalRead
+        queue[position].quorum.ask(next.preference, forValue: wantsValue)
+        let outer = context.enter(callerOf: CallID(.read, id))
+        defer { context.enter(outer) }
+        let prepare = queue[position].details.flatMap { details[$0].prepare }
+        _ = ask(peerAt: next.peer, position, id, wantsValue: wantsValue, prepare, context)
+    }
+
+    /// Returns the indexes in the peer table of the owners whose replies are outstanding.
+    private func awaitedPeers(
+        of quorum: QuorumRead, in partition: Partition, _ context: NodeContext
+    )
+        -> [Int]
+    {
+        guard !quorum.hasCoordinator else {
+            return quorum.coordinator.outstanding.compactMap {
+                context.peers.position(of: $0.owner)
+            }
+        }
+        return (0..<context.routes.ownerCount(of: partition)).compactMap { rotation in
+            let owner = context.routes.owner(rotation, of: partition)
+            return owner.peer >= 0 && quorum.awaitsReply(at: owner.preference) ? owner.peer : nil
+        }
+    }
+
+    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
+    /// deadline.
+    package mutating func handleTimer(
+        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let id = timer.number
+        createCoordinator(for: id, context, replica)
+        // Timers are never cancelled, and most reads finish long before theirs fires.
+        guard let position = queue.position(of: id) else { return }
+        guard !isOverdue(at: position, context) else {
+            return proceed(id, context, replica) { $0.timeOut() }
+        }
+        let deadline = queue[position].deadline
+        let next = context.now.instant + context.timeouts.retry
+        context.timers.add(
+            .read(timer), due: context.now.instant < deadline ? min(deadline, next) : next)
+        queue[position].isTimed = false
+        let outstanding = queue[position].quorum.coordinator.outstanding
+        for request in outstanding { context.recordTimeout(of: request.owner) }
+        proceed(id, context, replica) { $0.abortOnConflict() }
+        proceed(id, context, replica) { $0.hedge().map { .send([$0]) } ?? .wait }
+        send(outstanding.filter { !context.isBacklogged($0.owner) }, for: id, context, replica)
+        proceed(id, context, replica) { $0.hedgeRepair() }
+    }
+
+    /// Whether a read has timed out. A read for the change feed outlasts its deadline while a reply
+    /// is in transit, because the feed cannot continue without the value (rule A4).
+    private func isOverdue(at position: Position, _ context: NodeContext) -> Bool {
+        let deadline = queue[position].deadline
+        guard deadline <= context.now.instant else { return false }
+        guard case .feed = request(at: position).purpose else { return true }
+        return queue[position].quorum.coordinator.outstanding.allSatisfy {
+            deadline <= context.linkTime(of: $0.owner)
+        }
+    }
+
+    /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
+    package mutating func linkDown(
+        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // The peer table may have lost the owner, so all reads get their coordinators.
+        for id in queue.ids(where: { _ in true }) {
+            createCoordinator(for: id, context, replica)
+            guard let position = queue.position(of: id),
+                queue[position].quorum.coordinator.outstanding.contains(where: { $0.owner == owner }
+                )
+            else { continue }
+            handleFailure(.unreachable, of: id, from: owner, context, replica)
+        }
+    }
+
+    // MARK: Reads with a coordinator
+
+    @inline(never)
+    private mutating func startCoordinator(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        proceed(id, context, replica) { coordinator in
+            let requests = coordinator.start()
+            invariant(
+                requests.count(where: \.wantsValue) == 1, rule: "R1",
+                "a read starts with the requests \(requests)")
+            return .send(requests)
+        }
+        guard let position = queue.position(of: id), queue[position].quorum.canHedge else { return }
+        let peers = awaitedPeers(
+            of: queue[position].quorum, in: queue[position].hash.partition, context)
+        let tailLatency = peers.map { context.peers.all[$0].health.tail.nanoseconds }.max()
+        if let tailLatency { scheduleHedge(at: position, after: tailLatency, context) }
+    }
+
+    /// Gives a read its coordinator, unless it has one. That awaits the local replica like any
+    /// other, so a deferred local read happens now, and may end the read.
+    @inline(never)
+    private mutating func createCoordinator(
+        for id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let position = queue.position(of: id), !queue[position].quorum.hasCoordinator else {
+            return
+        }
+        addDetails(at: position)
+        let owners = context.topology?.owners(of: queue[position].hash.partition) ?? []
+        let value = takeHeldRecord(at: position)
+        queue[position].quorum.createCoordinator(
+            owners: owners, preferred: context.sortedByPreference(owners), value: value)
+        guard queue[position].defersLocalRead else { return }
+        readLocalReplica(at: position, wantsValue: true, mayWait: true, context, replica)
+    }
+
+    /// Sends a coordinator's requests, and handles the results that are known at once: the local
+    /// replica's reply, and unreachable replicas.
+    private mutating func send(
+        _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        guard let position = queue.position(of: id) else { return }
+        let outer = context.enter(callerOf: CallID(.read, id))
+        defer { context.enter(outer) }
+        let prepare = request(at: position).prepare
+        let unreachable = requests.filter { request in
+            guard request.owner != context.id else { return false }
+            guard let peer = context.peers.connectedPeer(request.owner) else { return true }
+            return !ask(
+                peerAt: peer, position, id, wantsValue: request.wantsValue, prepare, context)
+        }
+        if let local = requests.first(where: { $0.owner == context.id }) {
+            readLocalReplica(
+                at: position, wantsValue: local.wantsValue, mayWait: true, context, replica)
+        }
+        for request in unreachable {
+            handleFailure(.unreachable, of: id, from: request.owner, context, replica)
+        }
+    }
+
+    /// Passes a reply that cannot simply be counted to the read's coordinator.
+    @inline(never)
+    private mutating func decide(
+        _ reply: ReplicaReadReply, of id: UInt64, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        createCoordinator(for: id, context, replica)
+        guard let position = queue.position(of: id), let index = queue[position].details else {
+            return
+        }
+        guard !isOverdue(at: position, context) else {
+            return proceed(id, context, replica) { $0.timeOut() }
+        }
+        var reply = reply
+        if reply.isProvisional {
+            let request = details[index]
+            if case .atomic = request.purpose, request.ballot != nil {
+                details[index].purpose = .atomic(rewrites: true)
+            } else if !queue[position].quorum.mayBeStale, request.purpose.owner == nil,
+                !context.isSoleOwner
+            {
+                return handleFailure(.refused(.conflict), of: id, from: owner, context, replica)
+            }
+            reply.status.isRecovering = false
+        }
+        _ = context.clock.observe(reply.version.clock, at: context.now.wall)
+        hold(reply.record?.value.count ?? 0, at: position)
+        proceed(id, context, replica) { $0.receive(reply, from: owner) }
+    }
+
+    /// Handles a replica that cannot answer a read, for which the coordinator may ask another.
+    private mutating func handleFailure(
+        _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        createCoordinator(for: id, context, replica)
+        proceed(id, context, replica) { $0.receiveFailure(failure, from: owner) }
+        // Two proposers that each hold one promise must not both wait for a silent third replica.
+        proceed(id, context, replica) { coordinator in
+            coordinator.outstanding.contains { context.isUnresponsive($0.owner) }
+                ? coordinator.abortOnConflict() : .wait
+        }
+    }
+
+    /// Passes an event to the coordinator of a read, unless that has ended, and takes the step on
+    /// which it decides.
+    private mutating func proceed(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica,
+        after event: (inout ReadCoordinator) -> ReadCoordinator.Step
+    ) {
+        guard let position = queue.position(of: id) else { return }
+        switch queue[position].quorum.update(event) {
+        case .wait: break
+        case .send(let requests): send(requests, for: id, context, replica)
+        // A projection cannot repair a replica, so the read starts again without it.
+        case .readRepair(let reply, _) where reply.isProjected:
+            restart(takeRequest(at: position), context, replica)
+        // The read's reply waits for the repair of the stale members of its quorum.
+        case .readRepair(let reply, let owners):
+            let request = request(at: position)
+            guard let record = reply.record(of: request.key) else { return }
+            let ballot = request.ballot ?? (request.waitsForPromises ? nil : .zero)
+            for owner in owners {
+                sendRepair(to: owner, with: record, under: ballot, for: id, context)
+            }
+        case .reconcile:
+            context.markDirty(queue[position].hash.partition)
+            // A plain read waits for its retry timer. A round's promise would block the copy.
+            guard !request(at: position).waitsForPromises else { return }
+            proceed(id, context, replica) { $0.abortOnConflict() }
+        case .finish(let outcome):
+            let isOverdue = isOverdue(at: position, context)
+            let quorum = queue[position].quorum
+            let request = takeRequest(at: position)
+            // A read under a ballot needs no background repair, because its command is about to
+            // rewrite the key.
+            if request.ballot == nil {
+                repairInBackground(request.key, quorum.coordinator, context)
+            }
+            report(outcome, of: request, quorum, isOverdue: isOverdue, context, replica)
+        }
     }
 
     // MARK: Read repair
@@ -906,10 +939,9 @@ package struct ReadPath: ~Copyable {
     /// Sends a record to one stale replica, unless that repair is already in flight. The record
     /// keeps its version, so it never overwrites a newer one.
     private mutating func sendRepair(
-        to owner: NodeID, with record: Record, for read: UInt64?, _ context: NodeContext
+        to owner: NodeID, with record: Record, under ballot: GrepvineVersion? = nil,
+        for read: UInt64? = nil, _ context: NodeContext
     ) {
-        let pending = read.flatMap { generalPath[$0] }
-        let ballot = pending?.ballot ?? (pending?.waitsForPromises == false ? .zero : nil)
         let repair = ReadRepairID(version: record.version, owner: owner, ballot: ballot)
         let isInFlight = repairs[repair] != nil
         repairs[repair, default: []] += read.map { [$0] } ?? []
@@ -917,27 +949,19 @@ package struct ReadPath: ~Copyable {
         guard !isInFlight else { return }
         let span = context.currentSpan?.child("read repair")
         span?.set("grepvine.peer", context.name(of: owner))
-        context.emit(
-            .write(
-                PendingWrite(
-                    coordinator: WriteCoordinator(
-                        owners: [owner], level: .all, version: record.version,
-                        kind: .resent),
-                    record: record.encoded(), partition: Partition(of: record.key),
-                    purpose: .readRepair(repair),
-                    deadline: context.now.instant + context.timeouts.operation,
-                    startedAt: context.now.instant,
-                    ballot: ballot, admission: .repair, span: span)))
+        context.emit(.repair(repair, record, span))
     }
 
     /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
-    mutating func repairInBackground(_ read: PendingRead, _ context: NodeContext) {
-        guard let (reply, owners) = read.coordinator.backgroundRepairs,
-            let record = reply.record(of: read.key)
+    private mutating func repairInBackground(
+        _ key: GrepvineKey, _ coordinator: ReadCoordinator, _ context: NodeContext
+    ) {
+        guard let (reply, owners) = coordinator.backgroundRepairs,
+            let record = reply.record(of: key)
         else { return }
         // The reply lacks the value, so anti-entropy must copy it.
-        guard !reply.isProjected else { return context.markDirty(read.partition) }
-        for owner in owners { sendRepair(to: owner, with: record, for: nil, context) }
+        guard !reply.isProjected else { return context.markDirty(Partition(of: key)) }
+        for owner in owners { sendRepair(to: owner, with: record, context) }
     }
 
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
@@ -966,10 +990,13 @@ package struct ReadPath: ~Copyable {
         _ id: UInt64, _ repair: ReadRepairID, _ outcome: WriteCoordinator.Outcome,
         _ result: ReadCoordinator.RepairResult, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let read = generalPath[id] else { return }
-        guard context.now.instant < read.deadline else {
-            return handleTimer(ReadID(id), context, replica)
+        guard let position = queue.position(of: id), let index = queue[position].details else {
+            return
         }
+        guard !isOverdue(at: position, context) else {
+            return proceed(id, context, replica) { $0.timeOut() }
+        }
+        let read = details[index]
         var result = result
         switch (read.purpose, result) {
         // A rewrite brings the value to a replica that rejects its old version. It must not wait
@@ -978,202 +1005,59 @@ package struct ReadPath: ~Copyable {
             result = .held
         // The replica takes the value only under a new ballot (C2).
         case (.atomic, .superseded(let newer)) where newer == read.ballot:
-            generalPath[id]?.purpose = .atomic(rewrites: true)
+            details[index].purpose = .atomic(rewrites: true)
             result = .held
         case (_, .superseded(let newer)) where newer == read.ballot:
             result = .promised
         default: break
         }
-        let step = generalPath[id]?.coordinator.repairCompleted(
-            repair.version, on: repair.owner, result)
-        // A read that had enough holders without this one would have finished already.
-        if case .failed = outcome, case .finish(let end)? = step {
-            invariant(
-                end.version == nil, rule: "R2",
-                "a read returns \(repair.version) because its repair has failed")
-        }
-        if let step { proceed(id, step, context, replica) }
-    }
-
-    // MARK: Replicas that are slow or down
-
-    /// Handles a replica that cannot answer a read, for which the coordinator may ask another.
-    package mutating func handleFailure(
-        _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        generalPath[id]?.outstanding.removeAll { $0.owner == owner }
-        if let step = generalPath[id]?.coordinator.receiveFailure(failure, from: owner) {
-            proceed(id, step, context, replica)
-        }
-        // Two proposers that each hold one promise must not both wait for a silent third replica.
-        let awaitsSilentReplica = generalPath[id]?.outstanding.contains {
-            context.peers[$0.owner]?.health.isAvoided(at: context.now.instant) == true
-        }
-        if awaitsSilentReplica == true, let step = generalPath[id]?.coordinator.abortOnConflict() {
-            proceed(id, step, context, replica)
-        }
-    }
-
-    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
-    /// deadline.
-    package mutating func handleTimer(
-        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let id = timer.number
-        // Timers are never cancelled, and most reads finish long before theirs fires.
-        guard let read = generalPath[id] else { return }
-        if read.isOverdue(context) {
-            if let step = generalPath[id]?.coordinator.timeOut() {
-                proceed(id, step, context, replica)
+        proceed(id, context, replica) { coordinator in
+            let step = coordinator.repairCompleted(repair.version, on: repair.owner, result)
+            // A read that had enough holders without this one would have finished already.
+            if case .failed = outcome, case .finish(let end) = step {
+                invariant(
+                    end.version == nil, rule: "R2",
+                    "a read returns \(repair.version) because its repair has failed")
             }
-            return
-        }
-        let now = context.now.instant
-        let next = context.now.instant + context.timeouts.retry
-        context.timers.add(
-            .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
-        generalPath[id]?.startedAt = nil
-        for request in read.outstanding { context.recordTimeout(of: request.owner) }
-        if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
-            return proceed(id, step, context, replica)
-        }
-        if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, context, replica)
-        }
-        generalPath[id]?.outstanding.removeAll { !context.isBacklogged($0.owner) }
-        let lost = read.outstanding.filter { !context.isBacklogged($0.owner) }
-        sendRequests(lost, for: id, context, replica)
-        if let step = generalPath[id]?.coordinator.hedgeRepair() {
-            proceed(id, step, context, replica)
-        }
-    }
-
-    /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
-    package mutating func linkDown(
-        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        // Only the general path can do without a reply, so it takes over first.
-        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
-        for id in generalPath.keys.sorted()
-        where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
-            handleFailure(.unreachable, of: id, from: owner, context, replica)
-        }
-    }
-
-    // MARK: Hedging
-
-    // A read that is slower than usual queries one more replica (rule R3).
-
-    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
-    private mutating func scheduleHedge(of id: UInt64, _ context: NodeContext) {
-        guard let read = generalPath[id], read.coordinator.canHedge else { return }
-        hedging.budget.recordRequest()
-        let tailLatency = read.outstanding.reduce(TailLatencyEstimator.minEstimate) {
-            slowest, request in
-            max(slowest, context.peers[request.owner]?.health.tail.value ?? slowest)
-        }
-        // A later hedge is pointless, because the retry timer resends the requests by then.
-        guard tailLatency < context.timeouts.retry else { return }
-        hedging.timers.add(id, deadline: context.now.instant + tailLatency)
-    }
-
-    /// Hedges the reads of both paths that have waited longer than usual.
-    private mutating func hedgeSlowReads(_ context: NodeContext, _ replica: LocalReplica) {
-        for id in hedging.timers.popExpired(until: context.now.instant) {
-            hedgeGeneralRead(id, context, replica)
-        }
-        guard hedging.nextFastPathHedge <= context.now.instant else { return }
-        var next = Instant.distantFuture
-        for index in fastPath.indices where !fastPath.isFinished(at: index) {
-            if fastPath[index].hedgeAt <= context.now.instant {
-                fastPath[index].hedgeAt = .distantFuture
-                hedgeFastRead(index, context)
-            } else {
-                next = min(next, fastPath[index].hedgeAt)
-            }
-        }
-        // Scan the fast-path reads at most once per millisecond, however many there are.
-        hedging.nextFastPathHedge =
-            next == .distantFuture
-            ? next : max(next, context.now.instant + TailLatencyEstimator.minEstimate)
-    }
-
-    /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
-    private mutating func hedgeFastRead(_ index: Int, _ context: NodeContext) {
-        let read = fastPath[index]
-        guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }
-        // Hedges are limited, because they would add to an overload.
-        guard hedging.budget.tryAcquire() else {
-            context.metrics.readHedgesDenied += 1
-            return
-        }
-        context.metrics.readHedges += 1
-        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
-            let slow = context.routes.owner(rotation, of: read.hash.partition)
-            guard slow.peer >= 0, read.awaitsReply(slow.preference) else { continue }
-            context.peers.all[slow.peer].health.tail.recordSlowReply()
-        }
-        fastPath[index].markQueried(ownerIndex, forValue: read.awaitsValue)
-        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
-        defer { context.enter(outer) }
-        let size = Self.keyLengthSize + key(of: index).count + Int(read.prepareSize)
-        let item = UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size)
-        let kind = read.requestKind(forValue: read.awaitsValue)
-        let id = fastPath.id(at: index)
-        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, item)
-    }
-
-    /// Queries one more replica if the read is still pending and the budget allows. The first reply
-    /// to arrive is used.
-    private mutating func hedgeGeneralRead(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        // The read has finished or was resent, or has queried all replicas.
-        guard let read = generalPath[id], read.startedAt != nil, read.coordinator.canHedge else {
-            return
-        }
-        // Hedges are limited, because they would add to an overload.
-        guard hedging.budget.tryAcquire() else {
-            context.metrics.readHedgesDenied += 1
-            return
-        }
-        context.metrics.readHedges += 1
-        generalPath[id]?.startedAt = nil
-        for request in read.outstanding {
-            guard let index = context.peers.position(of: request.owner) else { continue }
-            context.peers.all[index].health.tail.recordSlowReply()
-        }
-        if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, context, replica)
+            return step
         }
     }
 
     // MARK: Changes of owners
 
+    /// Gives the reads of these partitions their coordinators. Call it before the new topology is
+    /// adopted, because a tally knows its owners only by their positions.
+    package mutating func prepareToReroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        for id in ids(in: changed) { createCoordinator(for: id, context, replica) }
+    }
+
+    private func ids(in partitions: PartitionSet) -> [UInt64] {
+        queue.ids { partitions.contains(queue[$0].hash.partition) }
+    }
+
     /// Restarts the reads of partitions whose owners have changed (rule M1).
     package mutating func reroute(
         _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for id in generalPath.filter({ changed.contains($0.value.partition) }).keys.sorted() {
-            guard let old = generalPath.removeValue(forKey: id) else { continue }
-            bytesHeld -= old.bytes
+        for id in ids(in: changed) {
+            guard let position = queue.position(of: id) else { continue }
             context.metrics.rebalance.reroutedRequests += 1
-            restart(old, context, replica)
-        }
-        for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
-            guard let index = fastPath.index(of: id) else { continue }
-            context.metrics.rebalance.reroutedRequests += 1
-            fallBack(index, context, replica)
+            let outer = context.enter(callerOf: CallID(.read, id))
+            defer { context.enter(outer) }
+            restart(takeRequest(at: position), context, replica)
         }
     }
 
+    /// Starts a read again under a new ID, so that earlier replies are ignored.
     private mutating func restart(
-        _ old: PendingRead, _ context: NodeContext, _ replica: LocalReplica
+        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        beginOnGeneralPath(
-            old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
-            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, context, replica)
+        var request = request
+        request.projection = nil
+        request.localCopy = nil
+        begin(request, context, replica)
     }
 
     // MARK: The memory that reads take
@@ -1213,39 +1097,11 @@ package struct ReadRepairID: Hashable {
     var ballot: GrepvineVersion?
 }
 
-/// Timers and budget for hedged reads, which query one more replica when a read is slow (rule R3).
-struct ReadHedging {
-    /// The hedge timers of general-path reads, by read ID.
-    var timers: TimerWheel<UInt64>
-    /// A lower bound on the hedge times of all fast-path reads. Each such read stores its own hedge
-    /// time: nearly all finish long before it, and a timer per read would add a tenth to the cost
-    /// of a GET.
-    var nextFastPathHedge = Instant.distantFuture
-    var budget = HedgeBudget()
-
-    init(startingAt now: Instant) { timers = TimerWheel(startingAt: now, tick: .milliseconds(1)) }
-}
-
-extension ReadCoordinator.Outcome {
-    /// The version in the read replies that give this outcome.
-    var storedVersion: GrepvineVersion {
-        if case .evicted(let version) = self { version } else { version ?? .zero }
+extension RecordView {
+    /// Returns a copy of the record that shares the storage of its key.
+    fileprivate func record(of key: GrepvineKey) -> Record {
+        Record(
+            key: key, version: version, kind: kind, expiry: expiry, contentType: contentType,
+            value: Array(value), stamp: stamp)
     }
-}
-
-extension ReadCoordinator.Outcome {
-    /// Returns the version that WATCH records.
-    ///
-    /// - Parameter removalBound: A timestamp below those of all later writes, which stands in for
-    ///   the version of a key without a record.
-    func watchedVersion(removalBound: HybridTimestamp) -> GrepvineVersion {
-        if let liveRecord { return liveRecord.version }
-        let last = version ?? .upperBound(max(removalBound, storedVersion.clock))
-        return last.watched(hasValue: false)
-    }
-}
-
-extension RequestID {
-    /// The ID of a fast-path read or write for which no client waits directly.
-    static var none: RequestID { RequestID(session: 0, number: 0) }
 }

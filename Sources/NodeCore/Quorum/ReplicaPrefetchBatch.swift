@@ -19,7 +19,7 @@ package struct ReplicaPrefetchBatch {
         keys.append(key)
     }
 
-    /// Appends the records of a `writeBatch` frame. Returns false if the body is malformed or
+    /// Appends the records of a client's `writeBatch`. Returns false if the body is malformed or
     /// exceeds `maxItems`.
     mutating func append(
         records body: UnsafeRawBufferPointer, maxItems: Int = .max, for store: borrowing RecordStore

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// An array whose positions are reused. It holds the parts of fast-path requests that contain
-/// references, so that the requests themselves stay cheap to copy.
+/// An array whose positions are reused. It holds the parts of requests that contain references,
+/// so that the requests themselves stay cheap to copy.
 struct SlotArray<Element> {
     typealias Index = Int32
 
@@ -15,6 +15,21 @@ struct SlotArray<Element> {
         }
         elements[Int(index)] = element
         return index
+    }
+
+    subscript(index: Index) -> Element {
+        get {
+            guard let element = elements[Int(index)] else {
+                invariantFailure("slot \(index) is empty")
+            }
+            return element
+        }
+        set { elements[Int(index)] = newValue }
+    }
+
+    /// Frees the storage left by a load spike, once no slot is in use.
+    mutating func releaseSpareCapacity() {
+        if free.count == elements.count, elements.count > 4096 { self = SlotArray() }
     }
 
     mutating func take(_ index: Index) -> Element {

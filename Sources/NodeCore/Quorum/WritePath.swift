@@ -3,38 +3,43 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The component that coordinates writes. It sends each record to all replicas, and replies once
-/// the consistency level is met (docs/design/replication.md).
+/// The component that coordinates writes. It sends each record to all owners, and reports the
+/// outcome once the consistency level is met (docs/design/replication.md).
 ///
-/// Nearly all writes stay on the *fast path*, which comes first in this file: `beginSet` sends the
-/// record, `handleWriteBatchReply` counts the acknowledgements, and `completeFastWrite` replies to
-/// the client. After anything but a timely acknowledgement, `fallBack` moves the write to the
-/// *general path*, where a `WriteCoordinator` decides every case. docs/internals/traced-write.md
-/// follows one write through both.
+/// `begin` queues and sends a record, `handleReplies` passes the owners' replies to its
+/// `QuorumWrite`, and `report` ends it. docs/internals/traced-write.md follows one write. The
+/// second half of this file serves the writes for which that tally has needed a coordinator.
 package struct WritePath: ~Copyable {
+    private typealias Position = RequestQueue<PendingWrite>.Position
+
+    /// What has become of a SET that a front end has passed on.
+    package enum SetResult {
+        /// The reply will come through `ClientReplies`.
+        case started
+        /// This node is the only member, and has stored the value. The caller replies.
+        case stored
+        /// This node is the only member, and has no space. The caller replies.
+        case overloaded
+        /// Nothing has happened, and the caller must submit a `Request`.
+        case declined
+    }
+
     private let inPlace = InPlace()
-    /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
-    /// long as a quorum is reachable and no replica rejects it (docs/design/replication.md).
-    package var fastPath: FastPathRequestQueue<PendingFastWrite>
+    private var queue: RequestQueue<PendingWrite>
+    private var purposes = SlotArray<PendingWrite.Purpose>()
+    /// The nodes on which a transaction has reserved the memory for a write.
+    private var reservations = SlotArray<[NodeID]>()
+    /// The size in bytes of the writes that are set aside and have no outcome yet.
+    private var awaitedAsideBytes = 0
     /// A buffer that is reused for each batch of replies.
     private var spareBatch = ReplicaPrefetchBatch()
     /// Empty between events.
-    var missed = MissedRecords()
-    /// The purposes of the fast-path writes of Paxos rounds and transactions.
-    private var purposes = SlotArray<PendingWrite.Purpose>()
-    package var generalPath = PendingWrites()
+    private var missed = MissedRecords()
 
-    /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
-    static let maxFastPathValueSize = 64 << 10
-    /// The fast path holds at most `maxPendingOperations` divided by this. Further writes take the
-    /// general path, which has a limit of its own and can refuse them (rule W6).
-    private static let fastPathOperationsDivisor = 4
-    /// A write takes the fast path only while both paths together hold less than `maxPendingBytes`
-    /// divided by this.
-    private static let fastPathBytesDivisor = 2
-    /// Answered writes that only lagging replicas lack become hints early, once the fast path
-    /// exceeds `maxPendingOperations` or `maxPeerOutputBytes` divided by this. Both thresholds are
-    /// below those at which new writes would leave the fast path or wait.
+    /// The largest record in bytes that shares the queue's buffer.
+    private static let maxBufferedSize = 64 << 10
+    /// The queue has a backlog once it exceeds `maxPendingOperations` or `maxPeerOutputBytes`
+    /// divided by this. Both thresholds are below those at which new writes would wait.
     private static let backlogDivisor = 8
     /// The maximum number of times that the delay of a blocked write doubles.
     private static let maxResendDoublings = 8
@@ -47,531 +52,112 @@ package struct WritePath: ~Copyable {
     /// blocking round time to finish.
     private static let resendsBeforeFence = 3
 
-    /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
-    package init(firstID: UInt64) { fastPath = FastPathRequestQueue(first: firstID) }
+    /// - Parameter firstID: The start of the request IDs; see `RequestQueue`.
+    package init(firstID: UInt64) { queue = RequestQueue(first: firstID) }
 
-    package var count: Int { generalPath.count + fastPath.count }
+    package var count: Int { queue.count }
 
-    package var bytes: Int { generalPath.bytes + fastPath.bytes }
+    package var bytes: Int { queue.bufferedBytes + queue.asideBytes }
+
+    /// The bytes that hold back further requests. A write that has its outcome counts only while it
+    /// is recent, so a replica that is a little slower than the others sets the pace.
+    var pacingBytes: Int { queue.bufferedBytes + awaitedAsideBytes }
 
     /// Whether the outcome of any write has not been reported yet.
-    package var hasWaitingClients: Bool {
-        generalPath.hasWaitingClients || fastPath.contains { !$0.hasReplied }
+    package var hasWaitingClients: Bool { !queue.ids { !queue[$0].hasReplied }.isEmpty }
+
+    /// The lowest timestamp of a new write that a replica may still lack; tombstone GC must stay
+    /// below it. Read repairs are excluded: if GC has passed their timestamps, they are rejected.
+    package var lowestTimestamp: HybridTimestamp? {
+        var lowest: HybridTimestamp?
+        queue.visitAll { position in
+            guard !queue[position].terms.isRepair else { return }
+            let timestamp = queue[position].quorum.version.clock
+            lowest = min(lowest ?? timestamp, timestamp)
+        }
+        return lowest
     }
 
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
-        fastPath.releaseSpareCapacity()
-        generalPath.releaseSpareCapacity()
+        queue.releaseSpareCapacity()
+        purposes.releaseSpareCapacity()
     }
 
-    // MARK: A SET on the fast path
+    /// Handles `ComponentEvent.writesMissed`.
+    package mutating func takeMissed() -> MissedRecords { exchange(&missed, with: MissedRecords()) }
 
-    // The writes of one event loop iteration go to each replica in one frame, and are acknowledged
-    // in one frame.
+    @inline(__always)
+    private func record(at position: Position) -> RecordView {
+        RecordView(start: queue.bytes(at: position).baseAddress.unsafelyUnwrapped)
+    }
 
-    /// Starts a Redis SET or the write of a document at QUORUM on the fast path. Returns false,
-    /// without side effects, if the write must take the general path.
+    private func key(at position: Position) -> GrepvineKey {
+        GrepvineKey(Array(record(at: position).key))
+    }
+
+    // MARK: The kinds of write
+
+    /// Starts a Redis SET or the write of a document, whose key and value are in a front end's
+    /// buffer. It declines a bad request, and one that must wait or run as a round.
+    ///
+    /// - Parameter isOnlyRequest: Whether the session certainly has no other request in flight.
+    @inline(__always)
     package mutating func beginSet(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
         contentType: GrepvineContentType = .bytes, expiry: GrepvineTime?,
-        level: GrepvineConsistency?, _ id: RequestID,
-        _ context: NodeContext
-    ) -> Bool {
-        // The general path serves the other levels, and reports a bad request or that this node
-        // does not know the cluster time yet.
-        guard (level ?? context.configuration.writeConsistency) == .quorum,
-            context.time.canAssignVersions, context.splitBrainProblem == nil,
-            GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
-        else { return false }
+        level: GrepvineConsistency?, _ id: RequestID, isOnlyRequest: Bool = false,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) -> SetResult {
+        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize,
+            context.splitBrainProblem == nil
+        else { return .declined }
         var id = id
-        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
-        // An earlier command of this connection on the key is in flight, and must end first.
-        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
-        let source = RecordWriter.Source(
-            key: key, version: .zero, kind: .value, expiry: expiry, contentType: contentType,
-            partition: hash.partition, value: value)
-        let end = context.operationDeadline
-        guard beginOnFastPath(source, hash, id, until: end, usesFastReply: true, context) else {
-            return false
+        if !isOnlyRequest || !context.isSoleOwner {
+            id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
+            // An earlier command of this connection on the key is in flight, and must end first.
+            guard context.replies.order.isIdle(id.keyOrderTicket) else { return .declined }
         }
+        guard !context.isSoleOwner else {
+            return Self.storeAlone(key, hash, value, contentType, expiry, context, replica)
+        }
+        let level = level ?? context.configuration.writeConsistency
+        guard context.time.canAssignVersions, context.allowsPlainSet(in: hash.partition, at: level)
+        else { return .declined }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
-        return true
+        let source = RecordWriter.Source(
+            key: key, version: context.clock.next(at: context.now.wall), kind: .value,
+            expiry: expiry, contentType: contentType, partition: hash.partition, value: value)
+        var write = Self.plainWrite(
+            of: source.version, hash, .new, level, until: context.operationDeadline, context)
+        write.request = id
+        begin(write, source, context, replica)
+        return .started
     }
 
-    /// Starts a decoded write request on the fast path. Returns false if it must take the general
-    /// path.
-    package mutating func beginDecodedSet(
-        _ key: GrepvineKey, _ value: [UInt8], _ contentType: GrepvineContentType,
-        _ expiration: GrepvineExpiration,
-        _ id: RequestID, until end: Instant, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        var expiry: GrepvineTime?
-        var ttl: Duration?
-        switch expiration {
-        case .never: break
-        case .at(let time): expiry = time
-        case .after(let time): ttl = time
-        // KEEPTTL depends on the stored record.
-        case .keep: return false
-        }
-        let record = Record(
-            key: key, version: .zero, expiry: expiry, contentType: contentType, value: value)
-        return record.withSource(in: replica.store) { source, hash in
-            beginOnFastPath(source, hash, id, ttl: ttl, until: end, usesFastReply: false, context)
-        }
-    }
-
-    /// Gives a record its version, and queues it for the other owners. Returns false, without side
-    /// effects, if the write must take the general path.
-    ///
-    /// - Parameters:
-    ///   - source: The record to write. If its version is zero, one is assigned here.
-    ///   - accept: Makes the write phase 2 of Paxos.
-    ///   - delta: The form in which the value of such a write is sent, if it is not sent in full.
-    ///   - defersLocalWrite: If false, the caller stores the record in the local replica.
-    private mutating func beginOnFastPath(
-        _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
-        until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
-        delta: (value: ValueDelta, base: GrepvineKey)? = nil, defersLocalWrite: Bool = true,
-        _ context: NodeContext
-    ) -> Bool {
-        let owners = context.routes.ownerCount(of: hash.partition)
-        // The fast path needs a topology, and counts acknowledgements in a bit set.
-        guard owners > 0, owners <= UInt16.bitWidth, context.limits.allowsFastPath
-        else { return false }
-        // The value is too large to gain from a batch, or the queue has used its share.
-        guard source.value.count <= Self.maxFastPathValueSize || delta != nil,
-            fastPath.count < context.limits.maxPendingOperations / Self.fastPathOperationsDivisor,
-            fastPath.bytes + generalPath.bytes < context.limits.maxPendingBytes
-                / Self.fastPathBytesDivisor,
-            !context.configuration.plantedBugs.contains(.equalVersionDifferentBytes)
-        else { return false }
-        let isLocalOwner = context.isOwner(of: hash.partition)
-        let others = isLocalOwner ? owners - 1 : owners
-        // A sole owner has nobody to ask, or an owner can be neither sent a batch nor skipped.
-        guard others > 0,
-            let skipped = skippedOwners(
-                of: hash.partition, others: others, isAccept: accept != nil, context)
-        else { return false }
-        invariant(
-            (owners - skipped.nonzeroBitCount) * 2 > owners, rule: "W5",
-            "a write skips \(skipped.nonzeroBitCount) of \(owners) owners")
-        costlyInvariant(
-            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
-            "a write takes the fast path, although a majority of \(hash.partition) is no quorum")
-        var source = source
-        if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
-        if ttl != nil {
-            source = RecordWriter.Source(
-                key: source.key, version: source.version, kind: source.kind,
-                expiry: expiry(ttl, of: source.version, context),
-                contentType: source.contentType, partition: source.partition, value: source.value)
-        }
-        context.readReports.send(beforeWriting: source.size, context)
-        let id = fastPath.nextID
-        // The local replica is written last, so that a write that all peers reject leaves no trace.
-        let localBit: UInt16 =
-            isLocalOwner && defersLocalWrite
-            ? 1 << UInt16(context.routes.owner(others, of: hash.partition).preference) : 0
-        let write = PendingFastWrite(
-            request: request, version: source.version, hash: hash, startedAt: context.now.instant,
-            deadline: end, owners: owners, localBit: localBit, usesFastReply: usesFastReply,
-            skipped: skipped, ttl: ttl)
-        let size = source.size + (accept?.size ?? 0)
-        let start = fastPath.append(write, bytes: size)
-        // Omit the checksum: records need one only in the write-ahead log.
-        RecordWriter.write(source, at: start, withChecksum: false)
-        accept?.write(at: start + source.size)
-        let item = UnsafeRawBufferPointer(start: start, count: size)
-        func send(_ kind: PeerMessageKind, _ item: UnsafeRawBufferPointer) {
-            for rotation in 0..<others {
-                let owner = context.routes.owner(rotation, of: hash.partition)
-                guard !write.wasSkipped(owner.preference) else { continue }
-                context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
-            }
-        }
-        if let delta {
-            delta.value.item(replacing: item, baseKey: delta.base).withUnsafeBytes {
-                send(.deltaBatch, $0)
-            }
-        } else {
-            send(accept == nil ? .writeBatch : .acceptBatch, item)
-        }
-        return true
-    }
-
-    /// Returns the lagging owners that cannot be sent a batch, as a bit set of positions in the
-    /// owner list. Returns nil if the write must take the general path.
-    ///
-    /// - Parameters:
-    ///   - others: The number of the partition's owners, without this node.
-    ///   - isAccept: Whether the write is phase 2 of Paxos.
+    /// Stores a value on the only member of a cluster, which needs no quorum.
     @inline(__always)
-    private func skippedOwners(
-        of partition: Partition, others: Int, isAccept: Bool, _ context: NodeContext
-    ) -> UInt16? {
-        var skipped: UInt16 = 0
-        for rotation in 0..<others {
-            let owner = context.routes.owner(rotation, of: partition)
-            // This node has not heard of the owner yet.
-            guard owner.peer >= 0 else { return nil }
-            if context.peers.acceptsBatches(at: owner.peer) { continue }
-            // The owner is only busy, so the general path waits for it instead of leaving a hint.
-            guard context.peers.isLagging(at: owner.peer) else { return nil }
-            skipped |= 1 << UInt16(owner.preference)
-        }
-        guard skipped != 0 else { return 0 }
-        // While an owner is down, a coordinator that is not an owner must run a SET as a round
-        // (rule W7).
-        let owners = context.routes.ownerCount(of: partition)
-        return (others < owners || isAccept)
-            && owners - skipped.nonzeroBitCount >= GrepvineConsistency.quorum.required(of: owners)
-            ? skipped : nil
-    }
-
-    /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
-    /// retry under the same version writes an identical record (rule V2). It counts from now if
-    /// another node's clock has pushed the timestamp far ahead.
-    func expiry(_ ttl: Duration?, of version: GrepvineVersion, _ context: NodeContext)
-        -> GrepvineTime?
-    {
-        let timestamp = version.clock.wall
-        let isTimestampCurrent = timestamp - context.now.wall <= VersionClock.tolerance
-        return ttl.map { (isTimestampCurrent ? timestamp : context.now.wall) + $0 }
-    }
-
-    /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
-    package mutating func handleWriteBatchReply(
-        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        let idSize = MemoryLayout<UInt64>.size
-        guard body.byteCount % idSize == 0 else { return false }
-        let peer = context.peers.position(of: owner)
-        var complete = spareBatch.take()
-        defer { spareBatch = complete }
-        for offset in stride(from: 0, to: body.byteCount, by: idSize) {
-            let id = body.word(at: offset)
-            // The write has fallen back, has been retired, or is past its deadline. A late
-            // acknowledgement does not count: this node may have been paused, and the replica may
-            // have lost its data since.
-            guard let index = fastPath.index(of: id), context.now.instant < fastPath[index].deadline
-            else {
-                handleWriteReply(.accepted, of: id, from: owner, context, replica)
-                continue
-            }
-            let write = fastPath[index]
-            if offset == 0 {
-                context.recordReply(from: owner, after: context.now.instant - write.startedAt)
-            }
-            // The write needs more acknowledgements, or has had enough before this one.
-            guard let peer, recordAck(peer, for: index, context) else { continue }
-            complete.append(id, RecordStore.Prefetch(write.hash, for: .write))
-        }
-        // The writes are completed together, so that their index entries can be prefetched.
-        for index in complete.indices {
-            let id = complete.item(index, in: replica.store).id
-            completeFastWrite(id, context, replica)
-        }
-        retireBacklog(context)
-        missed.handOff(context)
-        return true
-    }
-
-    /// Records a replica's acknowledgement. Returns true if enough other replicas now have the
-    /// record to finish the write.
-    ///
-    /// - Parameter peer: The replica's index in the peer table.
-    private mutating func recordAck(_ peer: Int, for index: Int, _ context: NodeContext) -> Bool {
-        let partition = fastPath[index].hash.partition
-        // The peer is not an owner, so its acknowledgement does not count.
-        guard let ownerIndex = context.routes.preference(ofPeer: peer, in: partition) else {
-            return false
-        }
-        let hasQuorum = fastPath[index].recordAck(from: ownerIndex)
-        retireIfFinished(index, context)
-        return hasQuorum
-    }
-
-    /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
-    /// the general path if the local replica rejects the record.
-    private mutating func completeFastWrite(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        // The write is looked up again, because indices change when earlier writes are retired.
-        guard let index = fastPath.index(of: id) else { return }
-        let write = fastPath[index]
-        if write.isLocalOwner {
-            let record = RecordView(start: fastPath.start(of: index))
-            let reply = replica.mergeFastWrite(record, of: write, context)
-            // Only the general path handles other replies, for example when a promise blocks the
-            // write, or the local replica is full or recovering.
-            guard case .accepted = reply else {
-                fallBack(index, isLocalWriteDeferred: false, context)
-                handleWriteReply(reply, of: id, from: context.id, context, replica)
-                return
-            }
-        }
-        write.assertQuorum()
-        costlyInvariant(
-            context.now.instant < write.deadline, rule: "R5",
-            "an acknowledgement counts after the deadline, by which its owner may have restarted")
-        costlyInvariant(
-            write.owners == context.routes.ownerCount(of: write.hash.partition), rule: "M1",
-            "a write has outlasted its \(write.owners) owners on the fast path")
-        if write.usesFastReply {
-            context.metrics.writes += 1
-            context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)
-        } else {
-            reportFastWrite(write, context)
-        }
-        fastPath[index].markReplied()
-        retireIfFinished(index, context)
-    }
-
-    /// Reports a completed fast-path write that is a decoded request or phase 2 of Paxos.
-    private mutating func reportFastWrite(_ write: PendingFastWrite, _ context: NodeContext) {
-        guard case .accept(let index) = write.role else {
-            context.metrics.writes += 1
-            let receipt = GrepvineWriteReceipt(
-                version: write.version, acks: write.requiredAcks, owners: write.owners)
-            return context.reply(.written(receipt), to: write.request)
-        }
-        switch purposes.take(index) {
-        case .cleanup: break
-        case .atomic(let queue): context.emit(.roundAccepted(queue))
-        case .transaction(let id, _):
-            context.emit(.transactionAccepted(id, write.version, acks: write.requiredAcks))
-        case let purpose:
-            let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
-            context.emit(.writeFinished(purpose, write.hash.partition, outcome))
-        }
-    }
-
-    // MARK: Retiring a fast-path write
-
-    // A write stays after its reply, until the other replicas have acknowledged it too. A replica
-    // that does not gets a hint (rule H1).
-
-    /// Retires a write once its outcome is reported and no acknowledgement is outstanding.
-    @inline(__always)
-    private mutating func retireIfFinished(_ index: Int, _ context: NodeContext) {
-        guard fastPath[index].isFinished else { return }
-        if fastPath[index].hasSkippedOwners { collectHints(of: index, context) }
-        fastPath.finish(at: index)
-    }
-
-    /// Retires a write whose outcome is reported if all replicas that lack it are lagging. Returns
-    /// false if the write must wait on.
-    mutating func retireIfOnlyLaggingRemain(_ index: Int, _ context: NodeContext) -> Bool {
-        let write = fastPath[index]
-        // The client still waits, and a hint is no acknowledgement (rule W3).
-        guard write.hasReplied else { return false }
-        for rotation in 0..<write.owners {
-            let owner = context.routes.owner(rotation, of: write.hash.partition)
-            guard write.awaitsAck(from: owner.preference) else { continue }
-            // A healthy replica will acknowledge soon, which is cheaper than a hint.
-            guard owner.peer >= 0, context.peers.isLagging(at: owner.peer) else { return false }
-        }
-        collectHints(of: index, context)
-        fastPath.finish(at: index)
-        return true
-    }
-
-    /// Keeps the writes that wait only for lagging replicas from filling the fast path's queue.
-    private mutating func retireBacklog(_ context: NodeContext) {
-        while fastPath.count > context.limits.maxPendingOperations / Self.backlogDivisor
-            || fastPath.bytes > context.limits.maxPeerOutputBytes / Self.backlogDivisor
-        {
-            guard let oldest = fastPath.oldest, retireIfOnlyLaggingRemain(oldest, context) else {
-                return
-            }
-        }
-    }
-
-    /// Notes a write for the peers that have not acknowledged it.
-    private mutating func collectHints(of index: Int, _ context: NodeContext) {
-        invariant(fastPath[index].hasReplied, rule: "H1", "a write without a quorum leaves hints")
-        let record = RecordView(start: fastPath.start(of: index))
-        for rotation in 0..<fastPath[index].owners {
-            let owner = context.routes.owner(rotation, of: record.partition)
-            guard owner.peer >= 0, !fastPath[index].isHeld(by: owner.preference) else { continue }
-            missed.append(record, forPeer: owner.peer)
-        }
-    }
-
-    /// Moves writes that have waited for the retry interval to the general path, which resends each
-    /// of them individually. Those that only lagging replicas lack become hints instead.
-    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
-        let cutoff = context.now.instant - context.timeouts.retry
-        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, context) }
-        }
-        missed.handOff(context)
-    }
-
-    /// When the oldest fast-path write reaches the retry timeout.
-    package func nextWake(_ context: NodeContext) -> Instant {
-        guard let oldest = fastPath.oldest else { return .distantFuture }
-        return Instant(
-            nanoseconds: fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds)
-    }
-
-    // MARK: Paxos phase 2
-
-    /// Starts phase 2 of a Paxos round or a transaction: a write whose version is the ballot.
-    package mutating func beginAccept(
-        _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if beginFastAccept(request, context, replica) { return }
-        let record = request.record
-        let partition = Partition(of: record.key)
-        let owners = context.topology?.owners(of: partition) ?? []
-        let coordinator = WriteCoordinator(
-            owners: owners, rule: context.quorumRule(of: partition), level: request.level,
-            version: record.version, kind: request.purpose.kind,
-            deferredLocal: request.isSingleRecord && owners.count > 1 ? context.id : nil)
-        beginOnGeneralPath(
-            PendingWrite(
-                coordinator: coordinator, record: record.encoded(), partition: partition,
-                purpose: request.purpose, deadline: context.operationDeadline,
-                startedAt: context.now.instant, ballot: record.version, base: request.base,
-                forwardedReplies: request.replies, admission: request.admission,
-                reservedOn: request.reservedOn),
-            context, replica)
-    }
-
-    /// Starts phase 2 on the fast path. Returns false, without side effects, if it must take the
-    /// general path.
-    private mutating func beginFastAccept(
-        _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        // The fast path serves only QUORUM, and a batch cannot carry a reservation or large replies.
-        guard request.level == .quorum, request.reservedOn.isEmpty,
-            request.replies.count <= Self.maxFastPathValueSize
-        else { return false }
-        let end = context.operationDeadline
-        let deltaBase = request.deltaBase ?? request.record.key
-        let hasBegun = request.record.withSource(in: replica.store) { source, hash in
-            let delta =
-                request.delta ?? Self.delta(source.value, against: deltaBase, context, replica)
-            return request.replies.withUnsafeBytes { replies in
-                beginOnFastPath(
-                    source, hash, .none, until: end, usesFastReply: false,
-                    accept: AcceptBatchMessage.Suffix(
-                        request.admission, base: request.base, replies: replies),
-                    delta: delta.map { ($0, deltaBase) },
-                    defersLocalWrite: request.isSingleRecord, context)
-            }
-        }
-        guard hasBegun else { return false }
-        let index = fastPath.indices.upperBound - 1
-        fastPath[index].role = .accept(purpose: purposes.insert(request.purpose))
-        if !request.isSingleRecord { storeAcceptLocally(index, context, replica) }
-        return true
-    }
-
-    /// Stores a write in the local replica, if this node is an owner, before the others reply.
-    private mutating func storeAcceptLocally(
-        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let write = fastPath[index]
-        let partition = write.hash.partition
-        guard context.isOwner(of: partition) else { return }
-        let reply = replica.mergeFastWrite(
-            RecordView(start: fastPath.start(of: index)), of: write, context)
-        guard case .accepted = reply else {
-            let id = fastPath.id(at: index)
-            handleWriteReply(reply, of: id, from: context.id, context, replica)
-            return
-        }
-        // There is another owner, so this acknowledgement is not a quorum.
-        let local = context.routes.owner(write.owners - 1, of: partition)
-        _ = fastPath[index].recordAck(from: local.preference)
-    }
-
-    /// Returns the difference between a value and the local record under the key `base`, if that is
-    /// worth sending instead of the value (docs/design/data-types.md).
-    private static func delta(
-        _ value: UnsafeRawBufferPointer, against base: GrepvineKey, _ context: NodeContext,
+    private static func storeAlone(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ value: UnsafeRawBufferPointer,
+        _ contentType: GrepvineContentType, _ expiry: GrepvineTime?, _ context: NodeContext,
         _ replica: LocalReplica
-    ) -> ValueDelta? {
-        // The value is small, or the base is not at hand or much larger than the value.
-        guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
-            let stored = replica.store.find(base), !stored.isTombstone, !stored.isStub,
-            stored.valueLength <= value.count * ValueDelta.maxBaseRatio,
-            let base = replica.store.original(of: stored)
-        else { return nil }
-        return ValueDelta(
-            value.bytes, against: base.value.bytes, version: base.version, overhead: base.keyLength)
-    }
-
-    /// Sends the complete record to a replica that lacked the base of its delta.
-    package mutating func resendWithoutDelta(
-        _ id: UInt64, to owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if let index = fastPath.index(of: id) { fallBack(index, context) }
-        let isDue = generalPath.update(id) { write in
-            guard context.now.instant < write.deadline, write.coordinator.missing.contains(owner)
-            else { return false }
-            write.startedAt = nil
-            return true
+    ) -> SetResult {
+        let outcome = replica.mergeAsSoleOwner(
+            key, hash, value: value, contentType, expiry: expiry, context)
+        switch outcome {
+        case .accepted, .identical:
+            context.countRequest(for: key)
+            context.acknowledgeWrite(to: .caller)
+            return .stored
+        case .overloaded:
+            context.countRequest(for: key)
+            context.metrics.overloaded += 1
+            return .overloaded
+        // The stored version came from a clock ahead of ours. A `Request` is repeated with a higher
+        // version (rule W2).
+        case .superseded, .evicted, .conflictingValue: return .declined
         }
-        if isDue == true { sendAttempt(id, to: [owner], isFirst: false, context, replica) }
     }
-
-    // MARK: From the fast path to the general path
-
-    /// Moves a fast-path write to the general path, keeping its ID and the acknowledgements
-    /// received so far.
-    ///
-    /// - Parameter isLocalWriteDeferred: False if the local write has already been attempted.
-    mutating func fallBack(
-        _ index: Int, isLocalWriteDeferred: Bool = true, _ context: NodeContext
-    ) {
-        let write = fastPath[index]
-        let owners = context.topology?.owners(of: write.hash.partition) ?? []
-        let holders = owners.indices.filter { write.isHeld(by: $0) }.map { owners[$0] }
-        let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
-        let record = RecordView(start: fastPath.start(of: index))
-        let purpose = takePurpose(of: write, record)
-        let coordinator = WriteCoordinator(
-            owners: owners, level: .quorum, version: write.version,
-            kind: purpose.kind, holders: holders,
-            unreachable: owners.indices.filter(write.wasSkipped).map { owners[$0] },
-            deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
-        var pending = PendingWrite(
-            coordinator: coordinator, record: Array(record.encoded),
-            partition: write.hash.partition, ttl: write.ttl, purpose: purpose,
-            deadline: write.deadline, startedAt: write.startedAt)
-        pending.hasReplied = write.hasReplied
-        if case .accept = write.role {
-            let accept = AcceptBatchMessage.Suffix(after: record)
-            pending.ballot = write.version
-            pending.admission = accept.admission
-            pending.forwardedReplies = Array(accept.replies)
-            if holders.isEmpty { pending.base = accept.base }
-        }
-        let id = fastPath.id(at: index)
-        generalPath.insert(pending, id)
-        context.timers.add(.write(WriteID(id)), due: write.startedAt + context.timeouts.retry)
-        fastPath.finish(at: index)
-    }
-
-    /// Returns the purpose of a write that is about to leave the fast path.
-    private mutating func takePurpose(of write: PendingFastWrite, _ record: RecordView)
-        -> PendingWrite.Purpose
-    {
-        // The outcome is reported, and the write continues only for the remaining replicas.
-        guard !write.hasReplied else { return .cleanup }
-        if case .accept(let index) = write.role { return purposes.take(index) }
-        return .client(
-            ClientWrite(
-                write.request, GrepvineKey(Array(record.key)), .quorum, until: write.deadline))
-    }
-
-    // MARK: The general path
 
     /// Starts a set or delete as a plain write.
     package mutating func beginPlainWrite(
@@ -581,233 +167,613 @@ package struct WritePath: ~Copyable {
         invariant(
             mutation.isBlind || client.version != nil, rule: "W7",
             "a write that depends on the stored record is a round")
-        let partition = Partition(of: client.key)
-        let level = client.level
         let version = client.version ?? context.clock.next(at: context.now.wall)
-        var record = Record.tombstone(client.key, version)
+        var value: ArraySlice<UInt8> = []
+        var kind = RecordKind.tombstone
+        var contentType = GrepvineContentType.bytes
         var ttl: Duration?
-        if case .set(let value, let type) = mutation.change {
-            record = Record(
-                key: client.key, version: version, contentType: type, value: Array(value))
+        var expiry: GrepvineTime?
+        if case .set(let bytes, let type) = mutation.change {
+            value = bytes
+            kind = .value
+            contentType = type
             if case .after(let time) = mutation.expiration { ttl = time }
-            record.expiry = expiry(ttl, of: version, context)
-            if case .at(let time) = mutation.expiration { record.expiry = time }
+            expiry = Self.expiry(ttl, of: version, context)
+            if case .at(let time) = mutation.expiration { expiry = time }
         }
+        let purpose = PendingWrite.Purpose.client(client)
+        let hash = replica.store.hash(of: client.key)
+        var write = Self.plainWrite(
+            of: version, hash, purpose.kind, client.level, until: client.deadline, context)
+        write.ttl = ttl
+        write.purpose = purposes.insert(purpose)
+        client.key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let source = RecordWriter.Source(
+                    key: key, version: version, kind: kind, expiry: expiry,
+                    contentType: contentType, partition: hash.partition, value: value)
+                begin(write, source, context, replica)
+            }
+        }
+    }
+
+    @inline(__always)
+    private static func plainWrite(
+        of version: GrepvineVersion, _ hash: KeyHash, _ kind: WriteCoordinator.Kind,
+        _ level: GrepvineConsistency, until deadline: Instant, _ context: NodeContext
+    ) -> PendingWrite {
         // The local write is deferred until other replicas have accepted. Exceptions: a reused
         // version may be stored here already, and if one acknowledgement is enough, the local
         // replica may be the only one to accept in time.
-        let owners = context.topology?.owners(of: partition) ?? []
-        let local = context.localQuorum(of: partition, at: level)
-        let purpose = PendingWrite.Purpose.client(client)
-        let defersLocalWrite =
-            purpose.kind == .new && level != .one && local?.size != 1 && owners.count > 1
-        var coordinator = WriteCoordinator(
-            owners: owners, rule: context.quorumRule(of: partition), level: level, local: local,
-            version: version, kind: purpose.kind, deferredLocal: defersLocalWrite ? context.id : nil
-        )
-        if purpose.kind == .resent { coordinator.includePreviousEpoch() }
-        beginOnGeneralPath(
-            PendingWrite(
-                coordinator: coordinator, record: record.encoded(), partition: partition, ttl: ttl,
-                purpose: purpose, deadline: client.deadline, startedAt: context.now.instant),
-            context, replica)
+        let local = context.localQuorum(of: hash.partition, at: level)
+        let quorum = context.quorumWrite(
+            of: version, kind, in: hash.partition, at: level, local: local,
+            defersLocalWrite: kind == .new && level != .one && local?.size != 1)
+        return PendingWrite(
+            quorum: quorum, hash: hash, deadline: deadline, startedAt: context.now.instant,
+            terms: WriteTerms(isWeak: level == .one || local != nil))
     }
 
-    /// Starts a write whose record already has its version. Fails immediately if too few replicas
-    /// are reachable or too many writes are pending.
-    package mutating func beginOnGeneralPath(
-        _ write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
+    /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
+    /// retry under the same version writes an identical record (rule V2). It counts from now if
+    /// another node's clock has pushed the timestamp far ahead.
+    private static func expiry(
+        _ ttl: Duration?, of version: GrepvineVersion, _ context: NodeContext
+    )
+        -> GrepvineTime?
+    {
+        let timestamp = version.clock.wall
+        let isTimestampCurrent = timestamp - context.now.wall <= VersionClock.tolerance
+        return ttl.map { (isTimestampCurrent ? timestamp : context.now.wall) + $0 }
+    }
+
+    /// Starts phase 2 of a Paxos round or a transaction: a write whose version is the ballot.
+    package mutating func beginAccept(
+        _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let owners = write.coordinator.owners
-        let level = write.coordinator.level
-        // A write that cannot reach its level fails before any replica stores it (rule W5).
-        if let quorumFailure = QuorumFailure.ifUnavailable(
-            owners: owners, rule: write.coordinator.rule, level: level,
-            local: write.coordinator.local, isLive: { context.isReachable($0) })
-        {
-            return reportOutcome(of: write, .failed(quorumFailure), context)
+        let hash = replica.store.hash(of: request.record.key)
+        request.record.withSource(in: hash.partition) { source in
+            let quorum = context.quorumWrite(
+                of: source.version, request.purpose.kind, in: hash.partition, at: request.level,
+                defersLocalWrite: request.isSingleRecord)
+            let write = PendingWrite(
+                quorum: quorum, hash: hash, deadline: context.operationDeadline,
+                startedAt: context.now.instant,
+                terms: WriteTerms(
+                    ballot: source.version, base: request.base, admission: request.admission),
+                purpose: purposes.insert(request.purpose),
+                reservation: request.reservedOn.isEmpty
+                    ? nil : reservations.insert(request.reservedOn))
+            let base = request.deltaBase ?? request.record.key
+            let delta = request.delta ?? ValueDelta(source.value, against: base, context, replica)
+            begin(
+                write, source, replies: request.replies, delta: delta.map { ($0, base) }, context,
+                replica)
         }
-        costlyInvariant(
-            write.coordinator.isWeak || owners.count(where: context.isReachable) * 2 > owners.count,
-            rule: "W5", "a write at \(level) starts, although no majority of \(owners) is reachable"
-        )
-        context.readReports.send(beforeWriting: write.record.count, context)
-        // The queue is bounded (rule W6). Nothing has been sent, so the client can safely retry.
-        guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
-            context.metrics.overloaded += 1
-            return reportOutcome(of: write, .failed(.tooManyPending(owners, level)), context)
-        }
-        let id = context.nextID()
-        generalPath.insert(write, id)
-        context.timers.add(.write(WriteID(id)), due: context.now.instant + context.timeouts.retry)
-        sendAttempt(id, to: owners, isFirst: true, context, replica)
     }
 
-    /// Sends the current attempt to `owners`, and handles the results that are known immediately:
-    /// the local replica's reply, and unreachable replicas.
-    private mutating func sendAttempt(
-        _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ context: NodeContext,
+    /// Starts a read repair: the write of an existing record to one stale replica.
+    package mutating func beginRepair(
+        _ repair: ReadRepairID, with record: Record, span: OpenSpan?, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let write = generalPath[id] else { return }
-        let outer =
-            write.span == nil
-            ? context.enter(callerOf: CallID(.write, id)) : context.enter(write.span)
+        let outer = context.enter(span ?? context.currentSpan)
         defer { context.enter(outer) }
-        var body: (bytes: [UInt8], admission: WriteAdmission?) = ([], nil)
-        var replies: [(NodeID, WriteCoordinator.Reply)] = []
-        for owner in owners where owner != context.id {
-            let admission = write.admission(on: owner)
-            if body.admission != admission {
-                body = (write.messageBody(admission, id: id, isFirst: isFirst), admission)
-            }
-            // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
-            let isSent =
-                !(isFirst && !context.isReachable(owner))
-                && context.send(
-                    write.messageKind, id, body.bytes, to: owner, deadline: write.deadline)
-            // A failed retransmission proves nothing, because an earlier copy may have arrived.
-            if !isSent, isFirst { replies.append((owner, .unreachable)) }
-            if isSent, !isFirst {
-                generalPath.update(id) { $0.coordinator.recordRetransmission(to: owner) }
-            }
-        }
-        if owners.contains(context.id), !write.coordinator.isLocalWriteDeferred {
-            let wasBlocked = !isFirst && write.coordinator.promised.contains(context.id)
-            let reply =
-                wasBlocked
-                ? replica.mergeOwnPending(write, context) : replica.mergePending(write, context)
-            replies.append((context.id, reply))
-        }
-        for (owner, reply) in replies {
-            handleWriteReply(reply, of: id, from: owner, context, replica)
+        let coordinator = WriteCoordinator(
+            owners: [repair.owner], level: .all, version: record.version, kind: .resent)
+        let hash = replica.store.hash(of: record.key)
+        record.withSource(in: hash.partition) { source in
+            let write = PendingWrite(
+                quorum: QuorumWrite(coordinator), hash: hash,
+                deadline: context.now.instant + context.timeouts.operation,
+                startedAt: context.now.instant,
+                terms: WriteTerms(ballot: repair.ballot, admission: .repair, isRepair: true),
+                purpose: purposes.insert(.readRepair(repair, span)))
+            begin(write, source, context, replica)
         }
     }
 
-    /// Handles a replica's reply to one write attempt. A reply after the deadline fails the write:
-    /// this node may have been paused, and the replica may have lost what it acknowledged.
+    // MARK: Sending
+
+    // The writes of one event loop iteration go to each replica in one frame, and are acknowledged
+    // in one frame.
+
+    /// Queues a write and sends it to its owners. Fails it at once if too few of them are reachable
+    /// or too many writes are pending.
     ///
-    /// - Returns: False if the attempt is unknown, for example because it has finished.
-    @discardableResult
-    package mutating func handleWriteReply(
-        _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        if let index = fastPath.index(of: id) { fallBack(index, context) }
-        // The replica is in another epoch. The write is sent again when this node adopts that
-        // epoch, or after the retry interval if the replica is behind (rule M1).
-        if case .notOwner = reply { return generalPath[id] != nil }
-        if let startedAt = generalPath[id]?.startedAt, reply.isFromReplica {
-            context.recordReply(from: owner, after: context.now.instant - startedAt)
+    /// - Parameter delta: The form in which the value is first sent, if it is not sent in full.
+    private mutating func begin(
+        _ write: consuming PendingWrite, _ source: RecordWriter.Source, replies: [UInt8]? = nil,
+        delta: (value: ValueDelta, base: GrepvineKey)? = nil, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        let size = source.size + (replies?.count ?? 0)
+        let refusal = refusal(of: write.quorum, size: size, context)
+        if hasBacklog(context) { relieveBacklog(context, replica) }
+        let position =
+            size <= Self.maxBufferedSize
+            ? queue.append(write, size: size) : appendAside(write, size: size, context)
+        let payload = queue.bytes(at: position)
+        // Omit the checksum: records need one only in the write-ahead log.
+        RecordWriter.write(source, at: payload.baseAddress.unsafelyUnwrapped, withChecksum: false)
+        if let replies, !replies.isEmpty {
+            UnsafeMutableRawBufferPointer(rebasing: payload[source.size...]).copyBytes(
+                from: replies)
         }
-        let step = generalPath.update(id) { write in
-            guard context.now.instant < write.deadline else { return write.coordinator.fail() }
-            if reply.isAck { write.base = nil }
-            // A read repair for an atomic command fails instead of waiting when a Paxos promise
-            // blocks it. The promise belongs to a later command, which may itself be waiting for
-            // this one.
-            let step = write.coordinator.receive(reply, from: owner)
-            guard reply.awaitsPromise, write.isRepair, write.ballot != nil else { return step }
-            return write.coordinator.fail(.conflict)
+        if let refusal {
+            createCoordinator(at: position, context)
+            report(.failed(refusal), at: position, context)
+            return remove(at: position)
         }
-        // The write has been retired, or restarted under another ID.
-        guard let step else { return false }
-        if reply.isAck || reply == .baseMismatch { resendRefusedAccept(id, context, replica) }
-        if reply.awaitsPromise, step == .wait { scheduleResend(id, context) }
-        if step == .wait {
-            resolveConflict(id, context, replica)
-        } else {
-            proceed(id, step, context, replica)
+        context.readReports.send(beforeWriting: source.size, context)
+        let encodedDelta = delta.map {
+            $0.value.payload(replacing: UnsafeRawBufferPointer(payload), baseKey: $0.base)
         }
-        return true
+        sendFirstAttempt(at: position, delta: encodedDelta, context, replica)
     }
 
-    /// Takes the step that a write's coordinator has decided on.
+    /// Returns the failure of a write that must not start. Nothing has been sent then, so the
+    /// client can safely retry.
+    @inline(__always)
+    private func refusal(of quorum: borrowing QuorumWrite, size: Int, _ context: NodeContext)
+        -> QuorumFailure?
+    {
+        // A write that cannot reach its level fails before any replica stores it (rule W5).
+        if quorum.hasCoordinator, let failure = context.unavailability(of: quorum.coordinator) {
+            return failure
+        }
+        // The queue is bounded (rule W6).
+        guard
+            count >= context.limits.maxPendingOperations
+                || bytes + size > context.limits.maxPendingBytes
+        else { return nil }
+        context.metrics.overloaded += 1
+        return .tooManyPending(owners: quorum.owners, quorum.level)
+    }
+
+    /// Sends a write to all of its owners, and handles the results that are known at once: those of
+    /// the owners that are skipped, and that of the local replica.
+    @inline(__always)
+    private mutating func sendFirstAttempt(
+        at position: Position, delta: [UInt8]?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let id = queue.id(at: position)
+        guard !queue[position].quorum.hasCoordinator else {
+            let owners = queue[position].quorum.coordinator.owners
+            return send(id, to: owners, isFirst: true, delta: delta, context, replica)
+        }
+        let partition = queue[position].hash.partition
+        let owners = queue[position].quorum.owners
+        let isLocalOwner = context.isOwner(of: partition)
+        let storesFirst = isLocalOwner && !queue[position].quorum.isLocalWriteDeferred
+        var skipped: UInt16 = 0
+        for rotation in 0..<(isLocalOwner ? owners - 1 : owners) {
+            let owner = context.routes.owner(rotation, of: partition)
+            guard owner.peer >= 0,
+                context.peers.acceptsBatches(at: owner.peer)
+                    || !skips(peerAt: owner.peer, position, besides: skipped, context),
+                add(position, id, toPeerAt: owner.peer, isFirst: true, delta, context)
+            else {
+                skipped |= 1 << UInt16(owner.preference)
+                continue
+            }
+        }
+        while skipped != 0, let position = queue.position(of: id) {
+            let index = skipped.trailingZeroBitCount
+            skipped &= skipped - 1
+            if let step = count(.unreachable, at: index, for: position, context) {
+                proceed(step, at: position, context, replica)
+            } else if let owner = context.topology?.owners(of: partition)[index] {
+                decide(.unreachable, of: id, from: owner, context, replica)
+            }
+        }
+        guard storesFirst, let position = queue.position(of: id) else { return }
+        receiveLocalReply(mergeLocally(at: position, context, replica), position, context, replica)
+    }
+
+    /// Whether a counted write leaves out an owner that is down, or that lags and is backed up. That
+    /// owner gets a hint later, and its outbox would only fill up.
+    private func skips(
+        peerAt peer: Int, _ position: Position, besides skipped: UInt16, _ context: NodeContext
+    ) -> Bool {
+        guard context.peers.isReachable(at: peer) else { return true }
+        let write = queue[position]
+        let partition = write.hash.partition
+        // While an owner is skipped, only a coordinator that stores last can prove that a plain
+        // write has lost (rule W7).
+        return context.peers.isLagging(at: peer)
+            && (context.isOwner(of: partition) || write.terms.ballot != nil)
+            && context.reachableOwnerCount(of: partition) - skipped.nonzeroBitCount
+                > write.quorum.level.required(of: write.quorum.owners)
+    }
+
+    /// Adds a write to the outbox of a peer. Returns false if it definitely will not be sent.
+    @inline(__always)
+    private func add(
+        _ position: Position, _ id: UInt64, toPeerAt peer: Int, isFirst: Bool, _ delta: [UInt8]?,
+        _ context: NodeContext
+    ) -> Bool {
+        let version = queue[position].quorum.version
+        var terms = terms(at: position, on: context.peers.all[peer].id)
+        // A replica may have refused the first transmission, and forgotten that in a restart.
+        if !isFirst, terms.base != nil { terms.base = version }
+        let payload = UnsafeRawBufferPointer(queue.bytes(at: position))
+        let replies = payload.count - record(at: position).size
+        let outbox = context.peers.all[peer].outbox
+        if let delta {
+            return delta.withUnsafeBytes {
+                outbox.addWrite(.deltaBatch, id, terms, $0, replies: replies, context)
+            }
+        }
+        let kind: PeerMessageKind =
+            terms.ballot == nil || terms.isRepair ? .writeBatch : .acceptBatch
+        return outbox.addWrite(kind, id, terms, payload, replies: replies, context)
+    }
+
+    @inline(__always)
+    private func terms(at position: Position, on node: @autoclosure () -> NodeID) -> WriteTerms {
+        var terms = queue[position].terms
+        if let index = queue[position].reservation, reservations[index].contains(node()) {
+            terms.admission = .reserved
+        }
+        return terms
+    }
+
+    /// Writes the local replica, and returns its reply.
+    ///
+    /// - Parameter isLate: Whether other writes may have arrived since this one began.
+    @inline(__always)
+    private func mergeLocally(
+        at position: Position, isLate: Bool = false, _ context: NodeContext, _ replica: LocalReplica
+    ) -> WriteCoordinator.Reply {
+        let terms = terms(at: position, on: context.id)
+        // Only a new plain write is known to have been above all local versions when it began.
+        let wasNewest =
+            isLate && terms.ballot == nil && queue[position].quorum.kind == .new
+            && !queue[position].hasReplied
+        return replica.mergeOwn(
+            record(at: position), queue[position].hash, terms, wasNewest: wasNewest, context)
+    }
+
+    // MARK: Replies
+
+    /// Handles a replica's `writeBatchReply`. Returns false if the body is malformed.
+    package mutating func handleReplies(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let peer = context.peers.position(of: owner)
+        var due = spareBatch.take()
+        defer { spareBatch = due }
+        var reader = BatchFrameReader(body)
+        var isValid = true
+        var hasSample = false
+        while !reader.isAtEnd {
+            guard let item = WriteReplyItem(from: &reader) else {
+                isValid = false
+                break
+            }
+            guard let position = queue.position(of: item.id) else {
+                // The reply is to a hint, or to a write that has been retired.
+                if !RequestQueue<PendingWrite>.assigns(item.id), let reply = item.reply {
+                    context.emit(.hintAnswered(item.id, reply, from: owner))
+                }
+                continue
+            }
+            if !hasSample, queue[position].isTimed {
+                hasSample = true
+                context.recordReply(
+                    from: owner, after: context.now.instant - queue[position].startedAt)
+            }
+            guard let reply = item.reply else {
+                resendWithoutDelta(at: position, to: owner, context, replica)
+                continue
+            }
+            let hash = queue[position].hash
+            guard let peer, let index = context.routes.preference(ofPeer: peer, in: hash.partition),
+                let step = count(reply, at: index, for: position, context)
+            else {
+                decide(reply, of: item.id, from: owner, context, replica)
+                continue
+            }
+            // The local replica is written afterwards, so that its index entries can be prefetched.
+            if case .storeLocally = step {
+                due.append(item.id, RecordStore.Prefetch(hash, for: .write))
+            } else {
+                proceed(step, at: position, context, replica)
+            }
+        }
+        for index in due.indices {
+            guard let position = queue.position(of: due.item(index, in: replica.store).id) else {
+                continue
+            }
+            storeLast(at: position, context, replica)
+        }
+        if hasBacklog(context) { relieveBacklog(context, replica) }
+        return isValid
+    }
+
+    /// Counts a reply. Returns nil if `decide` must have it. That includes any reply after the
+    /// deadline: this node may have been paused, and the replica may have lost its data since.
+    @inline(__always)
+    private mutating func count(
+        _ reply: WriteCoordinator.Reply, at index: Int, for position: Position,
+        _ context: NodeContext
+    ) -> WriteCoordinator.Step? {
+        guard context.now.instant < queue[position].deadline,
+            let step = queue[position].quorum.count(reply, at: index)
+        else { return nil }
+        costlyInvariant(
+            queue[position].quorum.owners
+                == context.routes.ownerCount(of: queue[position].hash.partition), rule: "M1",
+            "a write is counted, although its owners or their quorums have changed")
+        if case .accepted = reply { queue[position].terms.base = nil }
+        return step
+    }
+
+    /// Writes the local replica of a write that other owners have accepted.
+    private mutating func storeLast(
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let reply = mergeLocally(at: position, isLate: true, context, replica)
+        receiveLocalReply(reply, position, context, replica)
+    }
+
+    @inline(__always)
+    private mutating func receiveLocalReply(
+        _ reply: WriteCoordinator.Reply, _ position: Position, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        guard !queue[position].quorum.hasCoordinator,
+            let step = count(
+                reply, at: context.routes.ownPreference(in: queue[position].hash.partition),
+                for: position, context)
+        else {
+            return decide(reply, of: queue.id(at: position), from: context.id, context, replica)
+        }
+        proceed(step, at: position, context, replica)
+    }
+
+    /// Takes the step that a write's tally has decided on.
     private mutating func proceed(
-        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
+        _ step: WriteCoordinator.Step, at position: Position, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         switch step {
         case .wait: break
-        case .storeLocally:
-            guard let write = generalPath[id] else { invariantFailure("write \(id) is unknown") }
-            let reply = replica.mergeOwnPending(write, context)
-            handleWriteReply(reply, of: id, from: context.id, context, replica)
-            return
-        case .finish(let outcome):
-            guard let write = generalPath[id] else { invariantFailure("write \(id) is unknown") }
-            invariant(
-                !write.hasReplied, rule: "W4", "\(write.coordinator.version) gets a second outcome")
-            _ = generalPath.update(id) { $0.hasReplied = true }
-            reportOutcome(of: write, outcome, context)
+        case .storeLocally: return storeLast(at: position, context, replica)
+        case .finish(let outcome): report(outcome, at: position, context)
         }
-        retireIfDone(id, context, replica)
+        retireIfDone(at: position, context, replica)
     }
 
     /// Reports the outcome of a write to the client or component that requested it.
-    func reportOutcome(
-        of write: PendingWrite, _ outcome: WriteCoordinator.Outcome, _ context: NodeContext
+    @inline(__always)
+    private mutating func report(
+        _ outcome: WriteCoordinator.Outcome, at position: Position, _ context: NodeContext
     ) {
-        if case .failed(let failure) = outcome { write.span?.end(failure.code) }
-        write.span?.end()
-        if case .conflict(_, isDefinite: true) = outcome, !write.coordinator.isCertainlyAbsent {
-            if case .atomic(let queue) = write.purpose { context.emit(.acceptLost(queue)) }
-            if case .transaction(let id, _) = write.purpose {
-                context.emit(.transactionWriteLost(id))
+        invariant(
+            !queue[position].hasReplied, rule: "W4",
+            "\(queue[position].quorum.version) gets a second outcome")
+        queue[position].hasReplied = true
+        if position.isAside { awaitedAsideBytes -= queue.bytes(at: position).count }
+        let purpose = queue[position].purpose.take().map { purposes.take($0) }
+        switch purpose {
+        case .client(let client)?: finish(client, at: position, with: outcome, context)
+        case nil:
+            guard case .written(let version, _) = outcome else {
+                return finish(nil, at: position, with: outcome, context)
             }
-        }
-        switch write.purpose {
-        case .client(let client):
-            if case .written = outcome {
-                costlyInvariant(
-                    write.coordinator.owners == context.topology?.owners(of: write.partition),
-                    rule: "W3",
-                    "\(write.coordinator.owners) acknowledge a write in epoch \(context.epoch)")
+            assertOwnersAreCurrent(at: position, context)
+            context.acknowledgeWrite(to: .connection(queue[position].request, version))
+        case .cleanup?: break
+        case let purpose?:
+            if case .readRepair(_, let span?) = purpose {
+                if case .failed(let failure) = outcome { span.end(failure.code) }
+                span.end()
             }
-            client.finish(write, with: outcome, context)
-        case .readRepair, .atomic, .chunk, .transaction, .transactionRecovery:
-            context.emit(.writeFinished(write.purpose, write.partition, outcome))
-        case .cleanup: break
+            // A write that has lost may still have been stored by a minority (rule W4).
+            var mayBeStored = false
+            if case .conflict(_, isDefinite: true) = outcome {
+                mayBeStored = !queue[position].quorum.coordinator.isCertainlyAbsent
+            }
+            let partition = queue[position].hash.partition
+            context.emit(.writeFinished(purpose, partition, outcome, mayBeStored: mayBeStored))
         }
     }
 
-    /// Stops tracking a write whose outcome has been reported, unless it is worth waiting for the
-    /// remaining replicas. Waiting continues only while one of them is reachable and not
-    /// overloaded, and the pending writes are within half of their capacity and their share.
+    @inline(never)
+    private func finish(
+        _ client: ClientWrite?, at position: Position, with outcome: WriteCoordinator.Outcome,
+        _ context: NodeContext
+    ) {
+        let write = queue[position]
+        if case .written = outcome { assertOwnersAreCurrent(at: position, context) }
+        let client =
+            client
+            ?? ClientWrite(
+                write.request, key(at: position), write.quorum.level, until: write.deadline)
+        client.finish(write, record(at: position), with: outcome, context)
+    }
+
+    @inline(__always)
+    private func assertOwnersAreCurrent(at position: Position, _ context: NodeContext) {
+        costlyInvariant(
+            !queue[position].quorum.hasCoordinator
+                || queue[position].quorum.coordinator.owners
+                    == context.topology?.owners(of: queue[position].hash.partition),
+            rule: "W3",
+            "former owners acknowledge a write in epoch \(context.epoch)")
+    }
+
+    // MARK: Retiring a write
+
+    // A write stays after its outcome, until the other replicas have acknowledged it too. A replica
+    // that does not gets a hint (rule H1).
+
+    /// Retires a write whose outcome is reported, unless it is worth waiting for the remaining
+    /// replicas. The writes that are set aside wait only within half of the limits, and their share.
+    @inline(__always)
     private mutating func retireIfDone(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        // The write is retired already, or its requester still waits.
-        guard let write = generalPath[id], write.hasReplied else { return }
-        let missing = write.coordinator.missing
-        let overloaded = write.coordinator.overloadedOwners
-        if missing.allSatisfy({ !context.isReachable($0) || overloaded.contains($0) })
-            || generalPath.isHalfFull(context.limits) || generalPath.bytes > context.memoryShare
-        {
-            retire(id, context, replica)
-        }
-    }
-
-    /// Stops tracking a write, and hands it to hinted handoff for the replicas that still lack it
-    /// (rule H1). If no replica is known to hold the write, a hint would apply a write that was
-    /// reported as failed, so the partition is marked for anti-entropy instead.
-    private mutating func retire(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
-        guard let write = generalPath.remove(id) else { return }
-        // This node was paused while the other replicas accepted the write. No other node has a
-        // hint for it, so store the record now.
-        if write.coordinator.isLocalWritePending, replica.mergePending(write, context) != .accepted
-        {
-            replica.markBehind(write.partition, context)
-        }
-        let missing = write.coordinator.missing
-        // No replica is known to hold the write.
-        guard !write.coordinator.holders.isEmpty else {
-            for owner in missing { context.markDirty(write.partition, at: owner) }
+        guard queue[position].hasReplied else { return }
+        if queue[position].quorum.isAcceptedByAll { return remove(at: position) }
+        let isCrowded =
+            position.isAside
+            && (queue.asideCount > context.limits.maxPendingOperations / 2
+                || queue.asideBytes > min(context.limits.maxPendingBytes / 2, context.memoryShare))
+        guard isCrowded || !queue[position].quorum.isUndisturbed else { return }
+        let missing = missingOwners(at: position, context)
+        guard isCrowded || !missing.contains(where: { $0.isWorthWaitingFor(context) }) else {
             return
         }
-        context.emit(.writeMissed(write, by: missing))
+        retire(at: position, missing: missing, context, replica)
     }
 
-    // MARK: Replicas that are slow, down or blocked
+    /// Retires a write whose outcome is reported if all replicas that lack it are lagging. A healthy
+    /// one will acknowledge soon, which is cheaper than a hint. Returns false if the write waits on.
+    private mutating func retireIfOnlyLaggingRemain(
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        // The client still waits, and a hint is no acknowledgement (rule W3).
+        guard queue[position].hasReplied else { return false }
+        let missing = missingOwners(at: position, context)
+        guard missing.allSatisfy({ $0.isLagging(context) }) else { return false }
+        retire(at: position, missing: missing, context, replica)
+        return true
+    }
+
+    private func missingOwners(at position: Position, _ context: NodeContext) -> [MissingOwner] {
+        guard !queue[position].quorum.hasCoordinator else {
+            let coordinator = queue[position].quorum.coordinator
+            let overloaded = coordinator.overloadedOwners
+            return coordinator.missing.map {
+                MissingOwner(
+                    id: $0, peer: context.peers.position(of: $0),
+                    isOverloaded: overloaded.contains($0))
+            }
+        }
+        let partition = queue[position].hash.partition
+        return (0..<queue[position].quorum.owners).compactMap { rotation in
+            let owner = context.routes.owner(rotation, of: partition)
+            guard !queue[position].quorum.isHeld(at: owner.preference),
+                let id = owner.peer >= 0
+                    ? context.peers.all[owner.peer].id
+                    : context.topology?.owners(of: partition)[owner.preference]
+            else { return nil }
+            return MissingOwner(
+                id: id, peer: owner.peer >= 0 ? owner.peer : nil,
+                wasSkipped: queue[position].quorum.isUnreachable(at: owner.preference))
+        }
+    }
+
+    /// Removes a write, and hands it to hinted handoff for the replicas that still lack it (rule
+    /// H1). If no replica is known to hold the write, a hint would apply a write that was reported
+    /// as failed, so the partition is marked for anti-entropy instead.
+    private mutating func retire(
+        at position: Position, missing: [MissingOwner], _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        invariant(queue[position].hasReplied, rule: "H1", "a write without an outcome leaves hints")
+        defer { remove(at: position) }
+        let partition = queue[position].hash.partition
+        if queue[position].quorum.isLocalWriteDeferred { createCoordinator(at: position, context) }
+        let isCounted = !queue[position].quorum.hasCoordinator
+        if !isCounted {
+            let coordinator = queue[position].quorum.coordinator
+            // This node was paused while the other replicas accepted the write. No other node has a
+            // hint for it, so store the record now.
+            if coordinator.isLocalWritePending,
+                mergeLocally(at: position, context, replica) != .accepted
+            {
+                replica.markBehind(partition, context)
+            }
+            guard !coordinator.holders.isEmpty else {
+                for owner in missing { context.markDirty(partition, at: owner.id) }
+                return
+            }
+        }
+        for owner in missing
+        where isCounted || context.topology?.isOwner(owner.id, of: partition) == true {
+            // The local replica had no capacity for the write; anti-entropy will fetch it.
+            if owner.id == context.id {
+                context.markDirty(partition)
+            } else {
+                missed.append(record(at: position), for: owner.id, context)
+            }
+        }
+    }
+
+    @inline(__always)
+    private mutating func remove(at position: Position) {
+        if let index = queue[position].reservation { _ = reservations.take(index) }
+        queue.remove(at: position)
+    }
+
+    // MARK: Slow writes
+
+    // A write needs no timer while it is in the queue's order, whose oldest write is due first.
+
+    @inline(__always)
+    private func hasBacklog(_ context: NodeContext) -> Bool {
+        queue.length > context.limits.maxPendingOperations / Self.backlogDivisor
+            || queue.bufferedBytes
+                > min(
+                    context.limits.maxPeerOutputBytes / Self.backlogDivisor, context.memoryShare / 2
+                )
+    }
+
+    /// Keeps the oldest writes from holding back new ones, if they wait only for lagging replicas,
+    /// if their level asks for no majority, or if most of the later ones have finished.
+    private mutating func relieveBacklog(_ context: NodeContext, _ replica: LocalReplica) {
+        while hasBacklog(context), let oldest = queue.oldest {
+            if queue[oldest].hasReplied, queue[oldest].quorum.isWeak || queue.isMostlyVacant {
+                retireIfDone(at: setAside(oldest, context), context, replica)
+            } else if queue.isMostlyVacant {
+                _ = setAside(oldest, context)
+            } else {
+                guard context.peers.isAnyLagging,
+                    retireIfOnlyLaggingRemain(at: oldest, context, replica)
+                else { return }
+            }
+        }
+    }
+
+    /// Starts the timers of the writes that have waited for the retry interval. Those that only
+    /// lagging replicas lack become hints instead.
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = queue.oldest, queue[oldest].startedAt <= cutoff {
+            if !retireIfOnlyLaggingRemain(at: oldest, context, replica) {
+                _ = setAside(oldest, context)
+            }
+        }
+    }
+
+    /// When the oldest write without a timer reaches the retry interval.
+    package func nextWake(_ context: NodeContext) -> Instant {
+        guard let oldest = queue.oldest else { return .distantFuture }
+        return Instant(nanoseconds: queue[oldest].startedAt.nanoseconds + context.retryNanoseconds)
+    }
+
+    private mutating func setAside(_ position: Position, _ context: NodeContext) -> Position {
+        startTimer(at: queue.setAside(position), context)
+    }
+
+    private mutating func appendAside(_ write: PendingWrite, size: Int, _ context: NodeContext)
+        -> Position
+    {
+        startTimer(at: queue.appendAside(write, size: size), context)
+    }
+
+    /// Starts the retry timer of a write that has just been set aside.
+    private mutating func startTimer(at position: Position, _ context: NodeContext) -> Position {
+        if !queue[position].hasReplied { awaitedAsideBytes += queue.bytes(at: position).count }
+        let due = min(queue[position].deadline, queue[position].startedAt + context.timeouts.retry)
+        context.timers.add(.write(WriteID(queue.id(at: position))), due: due)
+        return position
+    }
 
     /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
     /// it, which is idempotent. At the deadline, the write fails and is retired.
@@ -816,38 +782,130 @@ package struct WritePath: ~Copyable {
     ) {
         let id = timer.number
         // Timers are never cancelled, and most writes are retired long before theirs fires.
-        guard let write = generalPath[id] else { return }
+        guard let position = queue.position(of: id),
+            !retireIfOnlyLaggingRemain(at: position, context, replica)
+        else { return }
+        createCoordinator(at: position, context)
+        let deadline = queue[position].deadline
         // The deadline has passed. Replicas that lack an accepted write get hints.
-        if write.deadline <= context.now.instant {
-            if let step = generalPath.update(id, { $0.coordinator.fail() }) {
-                proceed(id, step, context, replica)
+        if deadline <= context.now.instant {
+            if case .finish(let outcome) = queue[position].quorum.update({ $0.fail() }) {
+                report(outcome, at: position, context)
             }
-            return retire(id, context, replica)
+            return retire(
+                at: position, missing: missingOwners(at: position, context), context, replica)
         }
-        let interval = context.timeouts.retry
         context.timers.add(
-            .write(WriteID(id)), due: min(write.deadline, context.now.instant + interval))
-        _ = generalPath.update(id) { $0.startedAt = nil }
-        let overloaded = write.coordinator.overloadedOwners
-        let missing = write.coordinator.missing.filter { !overloaded.contains($0) }
-        for owner in missing where !write.coordinator.hasReply(from: owner) {
+            .write(timer), due: min(deadline, context.now.instant + context.timeouts.retry))
+        queue[position].isTimed = false
+        let coordinator = queue[position].quorum.coordinator
+        let overloaded = coordinator.overloadedOwners
+        let missing = coordinator.missing.filter { !overloaded.contains($0) }
+        for owner in missing where !coordinator.hasReply(from: owner) {
             context.recordTimeout(of: owner)
         }
         let waiting = missing.filter { !context.peers.isBlocked($0) && !context.isBacklogged($0) }
-        sendAttempt(id, to: waiting, isFirst: false, context, replica)
+        send(id, to: waiting, isFirst: false, context, replica)
     }
 
     /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
     package mutating func linkDown(
         _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        // Only the general path can do without a reply, so it takes over first.
-        while let oldest = fastPath.oldest { fallBack(oldest, context) }
-        for id in generalPath.ids where generalPath[id]?.coordinator.owners.contains(owner) == true
-        {
-            handleWriteReply(.lost, of: id, from: owner, context, replica)
+        let ids = queue.ids { position in
+            queue[position].quorum.hasCoordinator
+                ? queue[position].quorum.coordinator.owners.contains(owner)
+                : context.topology?.isOwner(owner, of: queue[position].hash.partition) == true
+        }
+        for id in ids { decide(.lost, of: id, from: owner, context, replica) }
+    }
+
+    // MARK: Writes with a coordinator
+
+    private mutating func createCoordinator(at position: Position, _ context: NodeContext) {
+        guard !queue[position].quorum.hasCoordinator else { return }
+        let owners = context.topology?.owners(of: queue[position].hash.partition) ?? []
+        queue[position].quorum.createCoordinator(owners: owners)
+    }
+
+    /// Passes a reply that cannot simply be counted to the write's coordinator.
+    @inline(never)
+    private mutating func decide(
+        _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // The replica is in another epoch. The write is sent again when this node adopts that
+        // epoch, or after the retry interval if the replica is behind (rule M1).
+        if case .notOwner = reply { return }
+        // The write has been retired, or restarted under another ID.
+        guard let position = queue.position(of: id) else { return }
+        createCoordinator(at: position, context)
+        let isOverdue = queue[position].deadline <= context.now.instant
+        if reply.isAck, !isOverdue { queue[position].terms.base = nil }
+        // A read repair for an atomic command fails instead of waiting when a Paxos promise blocks
+        // it. The promise belongs to a later command, which may itself be waiting for this one.
+        let terms = queue[position].terms
+        let yields = reply.awaitsPromise && terms.isRepair && terms.ballot != nil
+        let step = queue[position].quorum.update { coordinator in
+            guard !isOverdue else { return coordinator.fail() }
+            let step = coordinator.receive(reply, from: owner)
+            return yields ? coordinator.fail(.conflict) : step
+        }
+        if reply.isAck || reply == .baseMismatch { resendRefusedAccept(id, context, replica) }
+        if reply.awaitsPromise, step == .wait { scheduleResend(id, context) }
+        guard let position = queue.position(of: id) else { return }
+        if step == .wait {
+            resolveConflict(at: position, context, replica)
+        } else {
+            proceed(step, at: position, context, replica)
         }
     }
+
+    /// Sends a write that has a coordinator to `owners`, and handles the results that are known at
+    /// once: the local replica's reply, and unreachable replicas.
+    private mutating func send(
+        _ id: UInt64, to owners: [NodeID], isFirst: Bool, delta: [UInt8]? = nil,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let position = queue.position(of: id) else { return }
+        let outer = context.enter(callerOf: CallID(.write, id))
+        defer { context.enter(outer) }
+        let coordinator = queue[position].quorum.coordinator
+        var replies: [(NodeID, WriteCoordinator.Reply)] = []
+        for owner in owners where owner != context.id {
+            // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
+            let peer =
+                isFirst && !context.isReachable(owner) ? nil : context.peers.connectedPeer(owner)
+            let isSent =
+                peer.map { add(position, id, toPeerAt: $0, isFirst: isFirst, delta, context) }
+                ?? false
+            // A failed retransmission proves nothing, because an earlier copy may have arrived.
+            if !isSent, isFirst { replies.append((owner, .unreachable)) }
+            if isSent, !isFirst {
+                queue[position].quorum.update { $0.recordRetransmission(to: owner) }
+            }
+        }
+        if owners.contains(context.id), !coordinator.isLocalWriteDeferred {
+            let wasBlocked = !isFirst && coordinator.promised.contains(context.id)
+            replies.append(
+                (context.id, mergeLocally(at: position, isLate: wasBlocked, context, replica)))
+        }
+        for (owner, reply) in replies { decide(reply, of: id, from: owner, context, replica) }
+    }
+
+    /// Sends the complete record to a replica that lacked the base of its delta.
+    private mutating func resendWithoutDelta(
+        at position: Position, to owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        createCoordinator(at: position, context)
+        guard context.now.instant < queue[position].deadline,
+            queue[position].quorum.coordinator.missing.contains(owner)
+        else { return }
+        queue[position].isTimed = false
+        send(queue.id(at: position), to: [owner], isFirst: false, context, replica)
+    }
+
+    // MARK: Blocked writes
 
     /// Schedules the resend of a blocked write, with a backoff that starts at one round trip.
     ///
@@ -856,22 +914,26 @@ package struct WritePath: ~Copyable {
     /// the promise, since the fence needs a majority.
     private mutating func scheduleResend(_ id: UInt64, _ context: NodeContext) {
         // One timer serves all replicas that block the write.
-        guard let write = generalPath[id], !write.isResendScheduled else { return }
-        generalPath.update(id) {
-            $0.isResendScheduled = true
-            $0.resends = write.resends + 1
+        guard let position = queue.position(of: id), !queue[position].isResendScheduled else {
+            return
         }
-        let delay = context.quorumRoundTrip * (1 << min(write.resends, Self.maxResendDoublings))
+        let write = queue[position]
+        let resends = Int(write.resends)
+        queue[position].isResendScheduled = true
+        queue[position].resends += 1
+        let delay = context.quorumRoundTrip * (1 << min(resends, Self.maxResendDoublings))
         let limit = max(context.timeouts.retry / Self.minResendsPerRetry, context.quorumRoundTrip)
         context.schedule(.writeRetry(WriteID(id)), after: min(delay, limit))
         // Nobody waits for the outcome, or it is fixed already.
-        guard !write.hasReplied, write.purpose.kind != .committed else { return }
-        let fenceAt = write.coordinator.isWeak ? Self.resendsPerFence - 1 : Self.resendsBeforeFence
-        guard write.resends % Self.resendsPerFence == fenceAt else { return }
+        guard !write.hasReplied, write.quorum.kind != .committed else { return }
+        let fenceAt = write.quorum.isWeak ? Self.resendsPerFence - 1 : Self.resendsBeforeFence
+        guard resends % Self.resendsPerFence == fenceAt else { return }
         context.metrics.fences += 1
         // A round fences its own key, because a fence in its queue would wait for the round.
-        if case .atomic(let queue) = write.purpose { return context.emit(.roundBlocked(queue)) }
-        context.execute(.fence(below: write.coordinator.version), on: write.key)
+        if case .atomic(let commands)? = write.purpose.map({ purposes[$0] }) {
+            return context.emit(.roundBlocked(commands))
+        }
+        context.execute(.fence(below: write.quorum.version), on: key(at: position))
     }
 
     /// Resends a write to the replicas at which a promise blocked it, and checks again for a
@@ -880,16 +942,13 @@ package struct WritePath: ~Copyable {
         _ timer: WriteID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = timer.number
-        let owners = generalPath.update(id) { write in
-            write.isResendScheduled = false
-            let owners = write.coordinator.promised
-            if !owners.isEmpty { write.startedAt = nil }
-            return owners
-        }
         // The write has been retired since the timer was set.
-        guard let owners else { return }
-        sendAttempt(id, to: owners, isFirst: false, context, replica)
-        resolveConflict(id, context, replica)
+        guard let position = queue.position(of: id) else { return }
+        queue[position].isResendScheduled = false
+        let owners = queue[position].quorum.coordinator.promised
+        if !owners.isEmpty { queue[position].isTimed = false }
+        send(id, to: owners, isFirst: false, context, replica)
+        if let position = queue.position(of: id) { resolveConflict(at: position, context, replica) }
     }
 
     /// Sends a record that one owner has accepted to those that have refused its condition. Until
@@ -897,11 +956,14 @@ package struct WritePath: ~Copyable {
     private mutating func resendRefusedAccept(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let refused = generalPath.update(id) { $0.base == nil ? $0.coordinator.takeRefusals() : [] }
-        // No owner has accepted the record yet, or none has refused it.
-        guard let refused, !refused.isEmpty, let write = generalPath[id] else { return }
-        if write.hasReplied { context.emit(.baseMissed(write.key)) }
-        sendAttempt(id, to: refused.filter { $0 != context.id }, isFirst: false, context, replica)
+        // No owner has accepted the record yet.
+        guard let position = queue.position(of: id), queue[position].terms.base == nil else {
+            return
+        }
+        let refused = queue[position].quorum.update { $0.takeRefusals() }
+        guard !refused.isEmpty else { return }
+        if queue[position].hasReplied { context.emit(.baseMissed(key(at: position))) }
+        send(id, to: refused.filter { $0 != context.id }, isFirst: false, context, replica)
     }
 
     // MARK: Conflicts
@@ -912,35 +974,38 @@ package struct WritePath: ~Copyable {
     /// without waiting for unresponsive replicas. The local store decides if it can; otherwise a
     /// quorum read does. A write that needs no such decision is passed to `retireIfDone`.
     private mutating func resolveConflict(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let write = generalPath[id], write.coordinator.needsQuorumRead else {
-            return retireIfDone(id, context, replica)
+        guard queue[position].quorum.coordinator.needsQuorumRead else {
+            return retireIfDone(at: position, context, replica)
         }
-        if let reply = localReply(to: write, context, replica) {
-            handleWriteReply(reply, of: id, from: context.id, context, replica)
-        } else if !write.isReadingOutcome {
-            _ = generalPath.update(id) { $0.isReadingOutcome = true }
+        let id = queue.id(at: position)
+        if let reply = deferredLocalReply(at: position, context, replica) {
+            decide(reply, of: id, from: context.id, context, replica)
+        } else if !queue[position].isReadingOutcome {
+            queue[position].isReadingOutcome = true
             context.read(
-                write.key, under: nil, for: .writeConflict(id),
-                atLeast: write.coordinator.newestSuperseding,
-                until: write.deadline)
+                key(at: position), under: nil, for: .writeConflict(id),
+                atLeast: queue[position].quorum.coordinator.newestSuperseding,
+                until: queue[position].deadline)
         }
     }
 
     /// The local replica's reply to a deferred write, which this node stores only after other
     /// replicas accept it: an ack if read repair already stored it, or a rejection if it is now too
     /// old. Nil if the outcome is still open or the write is not deferred.
-    private func localReply(
-        to write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
+    private func deferredLocalReply(
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
     ) -> WriteCoordinator.Reply? {
+        let write = queue[position]
         // The local replica has replied like any other, or this node is not an owner.
-        guard write.coordinator.isLocalWriteDeferred else { return nil }
-        let version = write.coordinator.version
-        let hash = replica.store.hash(of: write.key)
-        let stored = replica.store.find(write.key)?.version ?? .zero
+        guard write.quorum.isLocalWriteDeferred else { return nil }
+        let version = write.quorum.version
+        let hash = write.hash
+        let key = key(at: position)
+        let stored = replica.store.find(key)?.version ?? .zero
         let wasStored = replica.wasStored(
-            version, in: write.partition, isFromThisBoot: true, context)
+            version, in: hash.partition, isFromThisBoot: true, context)
         // A read repair has stored this very write here.
         if stored == version || wasStored == true {
             return replica.acknowledgement(of: version, hash)
@@ -950,12 +1015,12 @@ package struct WritePath: ~Copyable {
         if wasStored == nil, newest > version { return .supersededMayHaveHeld(newest) }
         if stored > version {
             // Under its promise, the write could still count as held and overwritten.
-            if write.ballot != nil {
-                replica.release(PromiseReleaseMessage(ballot: version, key: write.key), context)
+            if write.terms.ballot != nil {
+                replica.release(PromiseReleaseMessage(ballot: version, key: key), context)
             }
             return .superseded(stored)
         }
-        let horizon = replica.horizons.horizon(of: write.partition)
+        let horizon = replica.horizons.horizon(of: hash.partition)
         return version.clock <= horizon ? .belowHorizon(horizon, wasNeverHeld: true) : nil
     }
 
@@ -965,34 +1030,34 @@ package struct WritePath: ~Copyable {
         _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let write = generalPath[id] else { return }
-        _ = generalPath.update(id) { $0.isReadingOutcome = false }
+        guard let position = queue.position(of: id) else { return }
+        queue[position].isReadingOutcome = false
+        let before = queue[position].quorum.coordinator
         // Store the newer record locally, so that a delayed read repair can no longer store this
         // write's version here.
         let current: Record? =
             switch outcome {
             case .value(let record): record
-            case .tombstone(let version): .tombstone(write.key, version)
+            case .tombstone(let version): .tombstone(key(at: position), version)
             default: nil
             }
-        if write.coordinator.isLocalWriteDeferred, let current {
+        if before.isLocalWriteDeferred, let current {
             _ = replica.mergeEncoded(
                 current.encoded(), expected: current.version, admission: .repair, context)
         }
         // The newer record, or a read repair meanwhile, has decided the local replica's reply.
-        if let reply = localReply(to: write, context, replica) {
-            handleWriteReply(reply, of: id, from: context.id, context, replica)
-            return
+        if let reply = deferredLocalReply(at: position, context, replica) {
+            return decide(reply, of: id, from: context.id, context, replica)
         }
-        let step = outcome.version.flatMap { current in
-            generalPath.update(id) { $0.coordinator.receiveQuorumRead(current) }
+        if let current = outcome.version {
+            let step = queue[position].quorum.update { $0.receiveQuorumRead(current) }
+            if step != .wait { return proceed(step, at: position, context, replica) }
         }
-        if let step, step != .wait { return proceed(id, step, context, replica) }
         // The local replica replies at once, and a read can fail at once. Only the timer may start
         // the next read, or the two would alternate without end.
-        _ = generalPath.update(id) { $0.isReadingOutcome = true }
-        sendAttempt(id, to: write.coordinator.recovering, isFirst: false, context, replica)
-        _ = generalPath.update(id) { $0.isReadingOutcome = false }
+        queue[position].isReadingOutcome = true
+        send(id, to: before.recovering, isFirst: false, context, replica)
+        if let position = queue.position(of: id) { queue[position].isReadingOutcome = false }
         scheduleResend(id, context)
     }
 
@@ -1000,85 +1065,77 @@ package struct WritePath: ~Copyable {
 
     // Writes in flight continue with the new owners of their partitions (rule M1).
 
-    /// Moves the fast-path writes of these partitions to the general path. Call it before the new
-    /// topology is adopted, because the fast path tallies acknowledgements by owner position.
-    package mutating func leaveFastPath(in changed: PartitionSet, _ context: NodeContext) {
-        for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
-            if let index = fastPath.index(of: id) { fallBack(index, context) }
+    /// Gives the writes of these partitions their coordinators. Call it before the new topology is
+    /// adopted, because a tally knows its owners only by their positions.
+    package mutating func prepareToReroute(_ changed: PartitionSet, _ context: NodeContext) {
+        for id in ids(in: changed) {
+            if let position = queue.position(of: id) { createCoordinator(at: position, context) }
         }
+    }
+
+    private func ids(in partitions: PartitionSet) -> [UInt64] {
+        queue.ids { partitions.contains(queue[$0].hash.partition) }
     }
 
     /// Sends the unfinished writes of these partitions to their new owners, under the same version.
     package mutating func reroute(
         _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for id in generalPath.ids {
-            guard let write = generalPath[id], changed.contains(write.partition) else { continue }
-            if write.hasReplied {
-                retire(id, context, replica)
-            } else if write.isRepair {
+        for id in ids(in: changed) {
+            // A write that has no coordinator has begun in the new epoch.
+            guard let position = queue.position(of: id), queue[position].quorum.hasCoordinator
+            else { continue }
+            if queue[position].hasReplied {
+                retire(
+                    at: position, missing: missingOwners(at: position, context), context, replica)
+            } else if queue[position].terms.isRepair {
                 // The read that waits for this repair starts again.
-                if let step = generalPath.update(id, { $0.coordinator.fail(.notOwner) }) {
-                    proceed(id, step, context, replica)
-                }
-                _ = generalPath.remove(id)
+                let step = queue[position].quorum.update { $0.fail(.notOwner) }
+                proceed(step, at: position, context, replica)
+                if let position = queue.position(of: id) { remove(at: position) }
             } else {
-                restart(id, context, replica)
+                restart(at: position, context, replica)
             }
         }
     }
 
-    /// Restarts a write under a new attempt ID, so that replies from the old epoch are ignored.
-    private mutating func restart(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
-        guard var write = generalPath.remove(id) else { invariantFailure("write \(id) is unknown") }
-        let owners = context.topology?.owners(of: write.partition) ?? []
-        let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
-        write.coordinator.reroute(
-            to: owners, rule: context.quorumRule(of: write.partition), local: local,
-            destination: context.topology?.move(of: write.partition)?.destination)
-        write.startedAt = nil
+    /// Restarts a write under a new ID, so that replies from the old epoch are ignored.
+    private mutating func restart(
+        at position: Position, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        var write = queue[position]
+        let payload = Array(queue.bytes(at: position))
+        if position.isAside { awaitedAsideBytes -= payload.count }
+        queue.remove(at: position)
+        let partition = write.hash.partition
+        let owners = context.topology?.owners(of: partition) ?? []
+        let local = context.localQuorum(of: partition, at: write.quorum.level)
+        write.quorum.update {
+            $0.reroute(
+                to: owners, rule: context.quorumRule(of: partition), local: local,
+                destination: context.topology?.move(of: partition)?.destination)
+        }
+        write.terms.isWeak = write.terms.ballot == nil && write.quorum.isWeak
+        write.startedAt = context.now.instant
+        write.isTimed = false
         write.isResendScheduled = false
         write.isReadingOutcome = false
         context.metrics.rebalance.reroutedRequests += 1
-        let attempt = context.nextID()
-        generalPath.insert(write, attempt)
-        let due = min(write.deadline, context.now.instant + context.timeouts.retry)
-        context.timers.add(.write(WriteID(attempt)), due: due)
-        sendAttempt(attempt, to: owners, isFirst: false, context, replica)
-    }
-}
-
-extension LocalReplica {
-    /// Merges the record of a fast-path write that this node coordinates.
-    @inline(__always)
-    func mergeFastWrite(
-        _ record: RecordView, of write: PendingFastWrite, _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        switch write.role {
-        case .set: mergeOwn(record, write.hash, context)
-        case .accept:
-            accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, context)
-        }
-    }
-}
-
-extension PendingWrite {
-    var key: GrepvineKey {
-        record.withUnsafeBytes { GrepvineKey(Array(RecordView(start: $0.baseAddress!).key)) }
+        let restarted = appendAside(write, size: payload.count, context)
+        queue.bytes(at: restarted).copyBytes(from: payload)
+        send(queue.id(at: restarted), to: owners, isFirst: false, context, replica)
     }
 }
 
 extension Record {
-    fileprivate func withSource(
-        in store: borrowing RecordStore, _ body: (RecordWriter.Source, KeyHash) -> Bool
-    ) -> Bool {
+    @inline(__always)
+    fileprivate func withSource(in partition: Partition, _ body: (RecordWriter.Source) -> Void) {
         key.bytes.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
-                let partition = Slot(of: key.bytes).partition
                 let source = RecordWriter.Source(
                     key: key, version: version, kind: kind, expiry: expiry,
                     contentType: contentType, partition: partition, value: value, stamp: stamp)
-                return body(source, store.hash(of: key, partition: partition))
+                body(source)
             }
         }
     }

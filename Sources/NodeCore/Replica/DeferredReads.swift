@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineStorage
-package import GrepvineTransport
+import GrepvineTransport
 
 /// A read or Paxos prepare that a replica has received but not yet answered.
 package struct DeferredRead {
@@ -75,25 +75,23 @@ package struct DeferredReads {
 }
 
 extension LocalReplica {
-
     /// Queues a read or prepare that must wait for the key's promise to end. Returns false if the
     /// caller must answer it now.
     func deferRead(
-        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: NodeContext
-    ) -> Bool {
-        guard !promises.isEmpty, !context.isSoleOwner else { return false }
-        let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
-        guard let promised = promises.ballot(of: hash) else { return false }
-        if let prepare {
-            guard mustWait(prepare, hash) else { return false }
-        } else {
-            guard promises.isLocked(hash) else { return false }
-        }
-        let read = DeferredRead(
-            key: GrepvineKey(Array(key)), prepare: prepare, wantsValue: wantsValue, sender: sender,
-            request: request, epoch: epoch, arrivedAt: context.now.instant, blockedBy: promised)
-        deferredReads.add(read, hash)
+        _ read: ReadItem, _ hash: KeyHash, for sender: ItemSender, _ context: NodeContext
+    )
+        -> Bool
+    {
+        guard !context.isSoleOwner, let promised = promises.ballot(of: hash),
+            read.prepare.map({ mustWait($0, hash) }) ?? promises.isLocked(hash)
+        else { return false }
+        let node =
+            if case .peer(let peer) = sender.role { context.peers.all[peer].id } else { context.id }
+        let deferred = DeferredRead(
+            key: GrepvineKey(Array(read.key)), prepare: read.prepare, wantsValue: read.wantsValue,
+            sender: node, request: read.id, epoch: sender.epoch, arrivedAt: context.now.instant,
+            blockedBy: promised)
+        deferredReads.add(deferred, hash)
         return true
     }
 
@@ -108,50 +106,14 @@ extension LocalReplica {
             || (holder?.ballot ?? held) < (prepare.transaction?.ballot ?? prepare.ballot)
     }
 
-    /// Sends another node the key's record, or the rejection of its prepare.
-    func answerRead(
-        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: NodeContext
-    ) {
-        let partition = Slot(of: key.bytes).partition
-        guard context.admits(epoch: epoch, for: partition) else {
-            _ = context.send(ReadReplyMessage(nil), request, to: sender)
-            return
-        }
-        context.assertCurrent(epoch: epoch, for: partition)
-        if let prepare, !handlePrepare(prepare, on: key, partition, context) {
-            _ = context.send(.prepareRejected, request, to: sender)
-            return
-        }
-        let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, context)
-        if reply.reply?.isRecovering == false {
-            checkCountingReply(to: prepare, store.hash(of: key, partition: partition))
-        }
-        _ = context.send(.readReply, request, reply.body, to: sender)
-    }
-
-    /// Handles another node's read or prepare.
-    package func receiveRead(
-        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ envelope: MessageEnvelope, _ context: NodeContext
-    ) {
-        let request = envelope.request
-        let sender = envelope.sender
-        guard
-            !deferRead(
-                of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
-                epoch: envelope.header.epoch, context)
-        else { return }
-        answerRead(
-            of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
-            epoch: envelope.header.epoch, context)
-    }
-
+    /// Answers a peer's read that has waited.
     package func answer(_ read: DeferredRead, _ context: NodeContext) {
-        read.key.bytes.withUnsafeBytes {
-            answerRead(
-                of: $0, prepare: read.prepare, wantsValue: read.wantsValue, read.request,
-                from: read.sender, epoch: read.epoch, context)
+        guard let peer = context.peers.connectedPeer(read.sender) else { return }
+        let hash = store.hash(of: read.key)
+        read.key.bytes.withUnsafeBytes { key in
+            let item = ReadItem(
+                id: read.request, key: key, wantsValue: read.wantsValue, prepare: read.prepare)
+            answer(item, hash, toPeerAt: peer, epoch: read.epoch, mayWait: false, context)
         }
     }
 

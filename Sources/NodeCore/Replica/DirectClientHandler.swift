@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineGossip
 import GrepvineStorage
@@ -46,15 +47,12 @@ package struct DirectClientHandler {
         let kind = FrameKind(rawValue: header.kind)
         switch kind {
         case .write:
-            guard
-                let reply = replica.replicaWrite(
-                    body, epoch: header.epoch, maxValueSize: context.clusterMaxValueSize,
-                    isFromClient: true, context)
-            else {
-                return .invalid
-            }
-            recordMetrics(reply, context)
-            let header = context.header(
+            guard let bytes = WriteMessage.record(in: body),
+                let record = RecordView.validated(bytes, checkingCRC: false)
+            else { return .invalid }
+            let hash = replica.store.hash(of: record)
+            let reply = write(record, hash, epoch: header.epoch, context, replica)
+            let header = context.clientHeader(
                 of: .writeReply, request: header.requestID, timestamp: context.clockForClients)
             output.appendFrame(header, body: WriteReplyMessage(reply).encoded())
             return .done
@@ -64,9 +62,11 @@ package struct DirectClientHandler {
             if wantsValue, !reserveValue(of: key, for: holder, context, replica) {
                 return .waiting(after: 0)
             }
-            read(
-                key, header.requestID, epoch: header.epoch, wantsValue: wantsValue, &output,
-                context, replica)
+            let item = ReadItem(id: header.requestID, key: key, wantsValue: wantsValue)
+            let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            read(item, hash, epoch: header.epoch, context, replica) {
+                Self.appendFrame($0, $1, to: item.id, &output, context)
+            }
             return .done
         case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, context, replica)
         case .versionBatch, .readBatch:
@@ -90,22 +90,13 @@ package struct DirectClientHandler {
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
-            context.sampleDirectWrite(of: record.key, in: hash.partition)
-            let fits = record.valueLength <= context.clusterMaxValueSize
-            let reply: WriteCoordinator.Reply =
-                record.isReserved
-                ? .refused(.badRequest)
-                : !context.admitsClient(epoch: epoch, for: hash.partition)
-                    ? .notOwner(epoch: context.epoch)
-                    : fits ? replica.mergeRemote(record, hash, context) : .refused(.tooLarge)
-            recordMetrics(reply, context)
+            let reply = write(record, hash, epoch: epoch, context, replica)
             if case .accepted = reply {
-                context.assertCurrent(epoch: epoch, for: hash.partition)
-                outbox.add(
-                    context.header(of: .writeBatchReply, timestamp: timestamp), .writeBatchReply, id
-                )
+                let kind = FrameKind.writeBatchReply
+                outbox.add(context.clientHeader(of: kind, timestamp: timestamp), kind, id)
             } else {
-                let header = context.header(of: .writeReply, request: id, timestamp: timestamp)
+                let header = context.clientHeader(
+                    of: .writeReply, request: id, timestamp: timestamp)
                 _ = outbox.append(header, WriteReplyMessage(reply).encoded())
             }
         }
@@ -135,16 +126,10 @@ package struct DirectClientHandler {
             {
                 return .waiting(after: index)
             }
-            let state =
-                context.admitsClient(epoch: epoch, for: hash.partition)
-                ? replica.appendBatchedReply(
-                    id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
-                    context) : nil
-            if let state {
-                context.assertCurrent(epoch: epoch, for: hash.partition)
-                if wantingValues { recordMetrics(state, key, hash, context, replica) }
-            } else {
-                read(key, id, epoch: epoch, wantsValue: wantingValues, &output, context, replica)
+            let item = ReadItem(id: id, key: key, wantsValue: wantingValues)
+            read(item, hash, epoch: epoch, context, replica) { status, record in
+                if let status, addToBatch(status, record, id, timestamp, context) { return }
+                Self.appendFrame(status, record, to: id, &output, context)
             }
         }
         return .done
@@ -162,50 +147,80 @@ package struct DirectClientHandler {
             || context.reserve(size, for: holder, then: .effect(.resume(holder.session)))
     }
 
-    /// Serves one read and replies in a separate frame.
-    private func read(
-        _ key: UnsafeRawBufferPointer, _ id: UInt64, epoch: UInt64, wantsValue: Bool,
-        _ output: inout IOBuffer,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let partition = Slot(of: key.bytes).partition
-        let (body, reply) =
-            context.admitsClient(epoch: epoch, for: partition)
-            ? replica.replicaRead(key, wantsValue: wantsValue, context)
-            : (ReadReplyMessage(nil).encoded(), nil)
-        if reply != nil { context.assertCurrent(epoch: epoch, for: partition) }
-        if wantsValue, let reply {
-            let hash = replica.store.hash(of: key, partition: partition)
-            recordMetrics(reply.state, key, hash, context, replica)
-        }
-        let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
-        output.appendFrame(header, body: body)
-    }
-
-    private func recordMetrics(_ reply: WriteCoordinator.Reply, _ context: NodeContext) {
+    @inline(__always)
+    private func write(
+        _ record: RecordView, _ hash: KeyHash, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> WriteCoordinator.Reply {
+        context.sampleDirectWrite(of: record.key, in: hash.partition)
+        let reply = replica.serve(
+            WriteItem(id: 0, record: record), hash, for: ItemSender(role: .client, epoch: epoch),
+            context)
         context.metrics.requests += 1
         if case .accepted = reply { context.metrics.writes += 1 }
+        return reply
     }
 
-    /// Counts a read. Only the owner that was asked for the value counts it, so each read is
-    /// counted once.
-    private func recordMetrics(
-        _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        context.countRequest(for: key)
-        guard state == .value else { return replica.countMiss(hash, context) }
-        context.metrics.reads.hits += 1
-        if countsReads { replica.countRead(of: key, hash, context) }
-    }
-}
-
-extension RecordView {
-    /// Whether only a node may write this record. The expiry of a tombstone delays its purge.
+    /// Serves and counts a read. Only the owner that was asked for the value counts it, so each read
+    /// is counted once.
+    ///
+    /// - Parameter reply: Gets no status if this node does not own the key.
     @inline(__always)
-    var isReserved: Bool {
-        !GrepvineKey.isValid(key) || contentType.isInternal || isStamped
-            || isTombstone && expiry != nil
+    private func read(
+        _ item: ReadItem, _ hash: KeyHash, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica, reply: (ReplicaReadStatus?, RecordView?) -> Void
+    ) {
+        guard
+            case .reply(let status, let record)? = replica.serve(
+                item, hash, access: item.wantsValue ? .value : nil,
+                for: ItemSender(role: .client, epoch: epoch), context)
+        else { return reply(nil, nil) }
+        reply(status, item.wantsValue ? record : nil)
+        guard item.wantsValue else { return }
+        context.countRequest(for: item.key)
+        guard status.state == .value else { return replica.countMiss(hash, context) }
+        context.metrics.reads.hits += 1
+        if countsReads { replica.countRead(of: item.key, hash, context) }
+    }
+
+    /// Adds a reply to a batch, which can carry only a small value or a bare version. Returns false
+    /// if the reply needs a frame of its own.
+    @inline(__always)
+    private func addToBatch(
+        _ status: ReplicaReadStatus, _ record: RecordView?, _ id: UInt64,
+        _ timestamp: HybridTimestamp, _ context: NodeContext
+    ) -> Bool {
+        guard !status.isRecovering, status.state != .expired, status.state != .evicted else {
+            return false
+        }
+        if status.state == .value, let record {
+            guard record.valueLength <= ReadPath.maxSmallValueSize else { return false }
+            let kind = FrameKind.readBatchReply
+            return outbox.add(
+                context.clientHeader(of: kind, timestamp: timestamp), kind, id, record.encoded)
+        }
+        let kind = FrameKind.versionBatchReply
+        var item = outbox.beginItem(
+            context.clientHeader(of: kind, timestamp: timestamp), kind.rawValue, id, size: 16)
+        item?.write(status.version)
+        return true
+    }
+
+    private static func appendFrame(
+        _ status: ReplicaReadStatus?, _ record: RecordView?, to id: UInt64,
+        _ output: inout IOBuffer,
+        _ context: NodeContext
+    ) {
+        let reply = status.map { ReplicaReadReply($0) }
+        let body =
+            if let reply, let record {
+                ReadReplyMessage.encoded(reply, with: record.encoded)
+            } else {
+                ReadReplyMessage(reply).encoded()
+            }
+        let header = context.clientHeader(
+            of: .readReply, request: id, timestamp: context.clockForClients)
+        output.appendFrame(header, body: body)
     }
 }
 
@@ -214,6 +229,15 @@ extension NodeContext {
     @inline(__always)
     func sampleDirectWrite(of key: UnsafeRawBufferPointer, in partition: Partition) {
         if routes.isPreferredOwner(of: partition) { hotKeys.record(key) }
+    }
+
+    fileprivate func clientHeader(
+        of kind: FrameKind, request: UInt64 = 0, timestamp: HybridTimestamp
+    )
+        -> FrameHeader
+    {
+        FrameHeader(
+            kind: kind.rawValue, requestID: request, epoch: epoch, clock: timestamp.rawValue)
     }
 
     /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far

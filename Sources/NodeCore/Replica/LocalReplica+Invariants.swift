@@ -66,25 +66,21 @@ extension LocalReplica {
     }
 
     /// Checks that the local replica has the bytes that the other owners were sent.
-    func assertSameValue(as write: PendingWrite) {
-        guard Invariants.checksAll, write.record.count <= 4096 else { return }
-        write.record.withUnsafeBytes { bytes in
-            let sent = RecordView(start: bytes.baseAddress!)
-            // Read repair can send the tombstone of a value that has not been swept here yet.
-            guard !sent.isTombstone,
-                let stored = store.find(sent.key, store.hash(of: sent)),
-                stored.version == sent.version, !stored.isTombstone, !stored.isStub,
-                !stored.isCompressed
-            else { return }
-            invariant(
-                stored.value.elementsEqual(sent.value), rule: "V2",
-                "the value that is stored under \(sent.version) differs from the one that was sent")
-        }
+    @inline(__always)
+    func assertSameValue(as sent: RecordView, _ hash: KeyHash) {
+        // Read repair can send the tombstone of a value that has not been swept here yet.
+        guard _slowPath(Invariants.checksAll), sent.size <= 4096, !sent.isTombstone,
+            let stored = store.find(sent.key, hash), stored.version == sent.version,
+            !stored.isTombstone, !stored.isStub, !stored.isCompressed
+        else { return }
+        invariant(
+            stored.value.elementsEqual(sent.value), rule: "V2",
+            "the value that is stored under \(sent.version) differs from the one that was sent")
     }
 
     @inline(__always)
     func assertValid(
-        _ reply: ReplicaReadReply, for key: UnsafeRawBufferPointer, in partition: Partition
+        _ reply: ReplicaReadStatus, for key: UnsafeRawBufferPointer, in partition: Partition
     ) {
         guard _slowPath(Invariants.checksAll), !reply.isRecovering else { return }
         assertMayVote(on: partition)

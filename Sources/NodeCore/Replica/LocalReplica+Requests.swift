@@ -3,80 +3,30 @@ package import GrepvineDistCore
 package import GrepvineStorage
 import GrepvineTransport
 
-/// Replica reads and writes, served for any coordinator.
+/// The state of a key on this replica.
 extension LocalReplica {
-    /// Decodes, validates and merges a replica write. Returns nil if the message is malformed.
-    package func replicaWrite(
-        _ body: UnsafeRawBufferPointer, epoch: UInt64, maxValueSize: Int,
-        isFromClient: Bool = false,
-        _ context: NodeContext
-    ) -> WriteCoordinator.Reply? {
-        guard let (message, bytes) = WriteMessage.decode(body),
-            let record = RecordView.validated(bytes, checkingCRC: false)
-        else { return nil }
-        if isFromClient, record.isReserved {
-            return .refused(.badRequest)
-        }
-        guard
-            isFromClient
-                ? context.admitsClient(epoch: epoch, for: record.partition)
-                : context.admits(epoch: epoch, for: record.partition)
-        else { return .notOwner(epoch: context.epoch) }
-        context.assertCurrent(epoch: epoch, for: record.partition)
-        if isFromClient { context.sampleDirectWrite(of: record.key, in: record.partition) }
-        guard record.valueLength <= maxValueSize else { return .refused(.tooLarge) }
-        guard context.clock.observe(record.version.clock, at: context.now.wall) else {
-            return .refused(.clockSkew)
-        }
-        replyCache.store(
-            WriteMessage.replies(in: body), of: record.version, now: context.now.instant)
-        return merge(
-            record, store.hash(of: record), expected: message.expected, ballot: message.ballot,
-            admission: message.admission, isWeak: message.isWeak, context)
-    }
-
-    /// Merges a record whose version was assigned by another node or a client, after checking its
-    /// timestamp for clock skew.
-    func mergeRemote(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
-        -> WriteCoordinator.Reply
-    {
-        guard context.clock.observe(record.clock, at: context.now.wall) else {
-            return .refused(.clockSkew)
-        }
-        return merge(record, hash, expected: nil, ballot: nil, context)
-    }
-
-    /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if
-    /// this node does not own the key.
-    func replicaRead(
-        _ key: UnsafeRawBufferPointer, wantsValue: Bool, isPrepare: Bool = false,
-        _ context: NodeContext
-    ) -> (body: [UInt8], reply: ReplicaReadReply?) {
-        let partition = Slot(of: key.bytes).partition
-        guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
-        let hash = store.hash(of: key, partition: partition)
-        let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
-        var reply = readReply(key, record, partition, context)
-        if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
-        guard wantsValue, let record, reply.isStoredRecord else {
-            return (ReadReplyMessage(reply).encoded(), reply)
-        }
-        return (ReadReplyMessage.encoded(reply, with: record.encoded), reply)
-    }
-
-    /// Returns the version and state of a key on this replica, without its value.
+    /// Returns the version and state of a key on this replica.
     package func readReply(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: NodeContext
-    ) -> ReplicaReadReply {
+    ) -> ReplicaReadStatus {
         let record = store.access(key, store.hash(of: key, partition: partition))
         return readReply(key, record, partition, context)
     }
 
-    package func readReply(
+    @inline(__always)
+    func readReply(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
         _ context: NodeContext
-    ) -> ReplicaReadReply {
-        var reply = storedState(key, record, partition, context)
+    ) -> ReplicaReadStatus {
+        var reply =
+            // Most reads find a live value.
+            if let record, record.isLive(at: context.now.wall), context.time.isKnown,
+                partitions.countsForQuorum(partition)
+            {
+                ReplicaReadStatus(version: record.version, state: .value)
+            } else {
+                storedState(key, record, partition, context)
+            }
         assertValid(reply, for: key, in: partition)
         if promises.hasProvisionalKeys,
             promises.isProvisional(reply.version, of: store.hash(of: key, partition: partition))
@@ -89,7 +39,7 @@ extension LocalReplica {
     private func storedState(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
         _ context: NodeContext
-    ) -> ReplicaReadReply {
+    ) -> ReplicaReadStatus {
         let isRecovering =
             !partitions.countsForQuorum(partition)
             && !context.configuration.plantedBugs.contains(.recoveringVotes)
@@ -113,7 +63,7 @@ extension LocalReplica {
         {
             return .absent(isRecovering: true)
         }
-        let state: ReplicaReadReply.State =
+        let state: ReplicaReadStatus.State =
             if record.isTombstone {
                 .tombstone
             } else if record.isExpired(at: context.now.wall) {
@@ -121,25 +71,7 @@ extension LocalReplica {
             } else {
                 .value
             }
-        return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
-    }
-
-    /// Fast-path variant of `readReply`. Returns nil if the reply needs more than a version: the
-    /// replica is recovering, or the value has expired. The owners' clocks decide expiry together.
-    @inline(__always)
-    func fastReadReply(
-        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
-        _ context: NodeContext
-    ) -> (version: GrepvineVersion, state: ReplicaReadReply.State)? {
-        // Most reads find a live value and can skip building the full reply.
-        if let record, record.isLive(at: context.now.wall), context.time.isKnown,
-            partitions.countsForQuorum(partition), !promises.hasProvisionalKeys
-        {
-            return (record.version, .value)
-        }
-        let reply = readReply(key, record, partition, context)
-        guard !reply.isRecovering, reply.state != .expired else { return nil }
-        return (reply.version, reply.state)
+        return ReplicaReadStatus(version: record.version, state: state, isRecovering: isRecovering)
     }
 
     /// Returns the live value of a key on this replica, which may be stale; nil if there is none.
@@ -163,45 +95,6 @@ extension LocalReplica {
         key.bytes.withUnsafeBytes { bytes in
             load(bytes, store.hash(of: bytes, partition: partition), context)?.record
         }
-    }
-
-    /// Appends the key's version or record to a batched reply and returns its state. Returns nil
-    /// and appends nothing if the read needs a separate `readReply` frame.
-    ///
-    /// - Parameter isForPeer: Whether an eviction may be reported by its upper bound alone. A
-    ///   client would take that for the version of a record.
-    @inline(__always)
-    func appendBatchedReply(
-        _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
-        isForPeer: Bool = false, timestamp: HybridTimestamp, to outbox: Outbox,
-        _ context: NodeContext
-    ) -> ReplicaReadReply.State? {
-        guard context.isOwner(of: hash.partition), !promises.isLocked(hash) else { return nil }
-        // Avoid loading or decompressing a value that is too large for a batched reply.
-        if wantsValue, store.hasColdValues || store.hasLargeCompressedValues,
-            store.find(key, hash)?.valueLength ?? 0 > ReadPath.maxFastPathValueSize
-        {
-            return nil
-        }
-        let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
-        guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
-        assertMayVote(on: hash.partition)
-        if wantsValue, reply.state == .value, let record {
-            guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
-            outbox.add(
-                context.header(of: .readBatchReply, timestamp: timestamp), .readBatchReply, id,
-                record.encoded)
-        } else {
-            guard isForPeer || reply.state != .evicted else { return nil }
-            let version = reply.version
-            withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
-            {
-                _ = outbox.add(
-                    context.header(of: .versionBatchReply, timestamp: timestamp),
-                    .versionBatchReply, id, $0)
-            }
-        }
-        return reply.state
     }
 }
 
@@ -255,7 +148,7 @@ extension LocalReplica {
     }
 
     /// Whether the local replica alone satisfies the consistency level.
-    private func canReadLocally(
+    func canReadLocally(
         _ partition: Partition, _ level: GrepvineConsistency, _ context: NodeContext
     ) -> Bool {
         if context.isSoleOwner { return true }
@@ -274,44 +167,6 @@ extension LocalReplica {
     {
         context.routes.maxOwnerCount <= 1 || store.hasLargeRecords
             || (level ?? context.configuration.readConsistency) == .one
-    }
-
-    /// The result of trying to apply a write to the local replica alone.
-    package enum LocalWrite {
-        case written
-        case overloaded
-        case needsCoordinator
-    }
-
-    /// Writes a value if this node is the only owner of the key.
-    package func writeLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, contentType: GrepvineContentType = .bytes,
-        expiry: GrepvineTime?,
-        level: GrepvineConsistency?, _ context: NodeContext
-    ) -> LocalWrite {
-        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize,
-            context.splitBrainProblem == nil
-        else { return .needsCoordinator }
-        guard context.isSoleOwner else {
-            return writeSingleReplica(
-                key, partition, hash, value: value, contentType, expiry: expiry, context)
-        }
-        let outcome = mergeAsSoleOwner(
-            key, hash, value: value, contentType, expiry: expiry, context)
-        switch outcome {
-        case .accepted, .identical:
-            context.countRequest(for: key)
-            context.metrics.writes += 1
-            return .written
-        case .overloaded:
-            context.countRequest(for: key)
-            context.metrics.overloaded += 1
-            return .overloaded
-        // The stored version came from a clock ahead of ours. The general path retries with a
-        // higher version (rule W2).
-        case .superseded, .evicted, .conflictingValue: return .needsCoordinator
-        }
     }
 
     /// Writes all records of a transaction or none (docs/design/storage.md). The node must be the
@@ -338,36 +193,6 @@ extension LocalReplica {
             let cause = "conflict with a concurrent write to one of the transaction's keys"
             return GrepvineError(.conflict, cause: cause, outcome: .notApplied)
         }
-    }
-
-    /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
-    /// commands on the key, so the record is checked as usual against Paxos promises and the
-    /// tombstone purge horizon.
-    private func writeSingleReplica(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, _ contentType: GrepvineContentType, expiry: GrepvineTime?,
-        _ context: NodeContext
-    ) -> LocalWrite {
-        guard context.isUnreplicated(partition), context.isOwner(of: partition),
-            partitions.countsForQuorum(partition), !promises.isLocked(hash),
-            context.time.canAssignVersions, value.count <= WritePath.maxFastPathValueSize
-        else { return .needsCoordinator }
-        let source = RecordWriter.Source(
-            key: key, version: context.clock.next(at: context.now.wall), kind: .value,
-            expiry: expiry, contentType: contentType, partition: partition, value: value)
-        let reply = withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { bytes in
-            let start = bytes.baseAddress.unsafelyUnwrapped
-            RecordWriter.write(source, at: start, withChecksum: false)
-            return merge(RecordView(start: start), hash, expected: nil, ballot: nil, context)
-        }
-        // For any other reply, fall back to the general path, which assigns a new version.
-        guard reply == .accepted else { return .needsCoordinator }
-        costlyInvariant(
-            context.topology?.ownerIndexes(of: partition).count == 1, rule: "W1",
-            "one of several owners of \(partition) acknowledges a write alone")
-        context.countRequest(for: key)
-        context.metrics.writes += 1
-        return .written
     }
 }
 

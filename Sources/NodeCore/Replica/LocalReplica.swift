@@ -168,44 +168,53 @@ extension LocalReplica {
         }
     }
 
-    /// Merges the record of a general-path write that this node coordinates.
-    func mergePending(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
+    /// Merges a record whose version was assigned by another node or a client.
+    ///
+    /// - Parameter replies: The replies to the forwarded commands that produced the record.
+    @inline(__always)
+    func mergeRemote(
+        _ record: RecordView, _ hash: KeyHash, _ terms: WriteTerms, replies: UnsafeRawBufferPointer,
+        _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
+        guard context.clock.observe(record.clock, at: context.now.wall) else {
+            return .refused(.clockSkew)
+        }
+        if !replies.isEmpty {
+            replyCache.store(replies, of: record.version, now: context.now.instant)
+        }
+        // A one-phase round has evaluated its commands on another version than this replica has.
+        if let base = terms.base, !prepareConditionally(for: record, hash, ifStoring: base, context)
+        {
+            return refusal(of: record, hash, context)
+        }
+        return merge(
+            record, hash, expected: terms.isRepair ? record.version : nil, ballot: terms.ballot,
+            admission: terms.admission, isWeak: terms.isWeak, context)
+    }
+
+    /// Merges the record of a write that this node coordinates.
+    ///
+    /// - Parameter wasNewest: Whether the version was above all local versions when it was
+    ///   assigned, so that a newer stored version must have arrived later. The write then counts as
+    ///   applied and overwritten, unless an atomic command may have read the key in between (rule W2).
+    @inline(__always)
+    func mergeOwn(
+        _ record: RecordView, _ hash: KeyHash, _ terms: WriteTerms, wasNewest: Bool,
+        _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
         // No peer is known to have accepted the record, so it may have been derived from a stale one.
-        guard write.base == nil else {
-            return write.record.withUnsafeBytes { bytes in
-                let view = RecordView(start: bytes.baseAddress!)
-                return refusal(of: view, store.hash(of: view), context)
-            }
+        guard terms.base == nil else { return refusal(of: record, hash, context) }
+        let reply =
+            context.configuration.plantedBugs.contains(.equalVersionDifferentBytes)
+            ? mergeEncoded(
+                Array(record.encoded), expected: terms.isRepair ? record.version : nil,
+                ballot: terms.ballot, admission: terms.admission, isWeak: terms.isWeak, context)
+            : mergeRemote(record, hash, terms, replies: .init(start: nil, count: 0), context)
+        guard case .accepted = reply else {
+            return wasNewest ? resolveOwnWrite(reply, record, hash, context) : reply
         }
-        let reply = mergeEncoded(
-            write.record, expected: write.expected, ballot: write.ballot,
-            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
-        if reply == .accepted { assertSameValue(as: write) }
+        assertSameValue(as: record, hash)
         return reply
-    }
-
-    /// Stores a write that this node coordinates, after the other owners have accepted it. Its
-    /// version was above all local versions when assigned, so a newer stored version must have
-    /// arrived later. In that case the write counts as applied and then overwritten, unless an
-    /// atomic command may have read the key in between (rule W2).
-    func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
-        -> WriteCoordinator.Reply
-    {
-        let reply = merge(record, hash, expected: nil, ballot: nil, context)
-        return resolveOwnWrite(reply, record, hash, context)
-    }
-
-    /// Like `mergeOwn`, for a write on the general path.
-    func mergeOwnPending(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
-        let reply = mergePending(write, context)
-        // Only a new plain write is known to have been above all local versions when it began.
-        guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
-            return reply
-        }
-        return write.record.withUnsafeBytes { bytes in
-            let view = RecordView(start: bytes.baseAddress!)
-            return resolveOwnWrite(reply, view, store.hash(of: view), context)
-        }
     }
 
     /// Handles a write that this node coordinates and stores last, if a newer version has arrived
@@ -405,29 +414,6 @@ extension LocalReplica {
 
 /// The Paxos acceptor role of a replica, for atomic commands and transactions (rule C2).
 extension LocalReplica {
-    /// Handles Paxos phase 2 for a record whose version is its ballot.
-    ///
-    /// - Parameters:
-    ///   - base: Makes the accept conditional; see `AcceptBatchMessage.Suffix.base`.
-    ///   - replies: The replies to forwarded commands. The proposer does not cache its own.
-    func accept(
-        _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
-        base: GrepvineVersion? = nil,
-        replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
-        _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        guard context.clock.observe(record.clock, at: context.now.wall) else {
-            return .refused(.clockSkew)
-        }
-        replyCache.store(replies, of: record.version, now: context.now.instant)
-        // A one-phase round has evaluated its commands on another version than this replica has.
-        if let base, !prepareConditionally(for: record, hash, ifStoring: base, context) {
-            return refusal(of: record, hash, context)
-        }
-        return merge(
-            record, hash, expected: nil, ballot: record.version, admission: admission, context)
-    }
-
     /// Performs phase 1 for a conditional accept, if it would return `base` and preempt no
     /// proposer. The record is stored next, so no promise is recorded (rule C14).
     private func prepareConditionally(
@@ -493,22 +479,10 @@ extension LocalReplica {
         return reply.version
     }
 
-    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
-    /// must be above the key's version and the purge horizon, so that it can also serve as a
-    /// fencing token. A recovering replica or a non-owner returns true without promising, because
-    /// its read reply does not count.
-    func handlePrepare(
-        _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
-        _ context: NodeContext
-    ) -> Bool {
-        guard context.isOwner(of: partition) else { return true }
-        let hash = store.hash(of: key, partition: partition)
-        let stored = readReply(key, store.access(key, hash), partition, context).version
-        return promiseIfAdmitted(
-            promise, on: GrepvineKey(Array(key)), hash, holding: stored, context)
-    }
-
-    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
+    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`, and
+    /// returns false if the ballot is rejected. The ballot's timestamp must be above that version
+    /// and the purge horizon, so that it can also serve as a fencing token. A recovering replica
+    /// returns true without promising, because its read reply does not count.
     func promiseIfAdmitted(
         _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
         holding stored: GrepvineVersion,
@@ -570,10 +544,7 @@ extension LocalReplica {
     }
 
     /// Asserts what a coordinator concludes from a read reply that counts towards its quorum.
-    func checkCountingReply(to prepare: PaxosPrepareMessage?, _ hash: KeyHash) {
-        guard let prepare else {
-            return invariant(!promises.isLocked(hash), rule: "C3", "no read of a locked key counts")
-        }
+    func checkCountingReply(to prepare: PaxosPrepareMessage, _ hash: KeyHash) {
         invariant(
             promises.ballot(of: hash) == prepare.ballot, rule: "C2",
             "a replica that answers the prepare \(prepare.ballot) holds its promise")

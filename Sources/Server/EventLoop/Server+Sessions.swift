@@ -119,8 +119,7 @@ extension GrepvineServer {
             return ServerSession(connection, id: id, .http(http), acceptTime: now.instant)
         }
         let resp = RedisConnection(
-            id: id, address: address, limits: configuration.node.limits,
-            commandStats: sessions.commandStats,
+            id: id, address: address, commandStats: sessions.commandStats,
             now: now)
         resp.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
         return ServerSession(connection, id: id, .resp(resp))

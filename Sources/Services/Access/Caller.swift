@@ -24,9 +24,9 @@ package struct Caller {
     /// Whether the caller has all rights and no limits, so that no check can fail.
     package private(set) var isUnrestricted = false
     /// The rights under which a plain GET or SET certainly passes `Node.authorize`: none if the
-    /// account has a request limit. For other keys, a front end takes its general path, which makes
+    /// account has a request limit. For other keys, a front end calls `authorize`, which makes
     /// that call.
-    package private(set) var fastPath = Permissions.none
+    package private(set) var plainAccess = Permissions.none
     private(set) var proof = Proof.none
     /// The requests that the account may still make; nil if there is no limit.
     private(set) var budget: RequestBudget?
@@ -45,7 +45,7 @@ package struct Caller {
         limits = entry.account.limits
         self.proof = proof
         budget = entry.budget
-        fastPath = budget == nil ? permissions : .none
+        plainAccess = budget == nil ? permissions : .none
         isUnrestricted = permissions.isUnrestricted && limits == AccountLimits()
     }
 }

@@ -15,7 +15,7 @@ package struct DocumentWrite {
 
     var valueRange: Range<Int> { range ?? bytes.indices }
 
-    /// The request for the general path.
+    /// The write as a request, for when `WritePath.beginSet` declines it.
     package var request: Request {
         .set(
             GrepvineKey(key), value: Array(bytes[valueRange]), contentType,
@@ -23,9 +23,9 @@ package struct DocumentWrite {
     }
 
     @inline(__always)
-    package func withUnsafeBytes(
-        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
-    ) -> Bool {
+    package func withUnsafeBytes<Result>(
+        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Result
+    ) -> Result {
         key.withUnsafeBytes { key in
             bytes.withUnsafeBytes { body(key, UnsafeRawBufferPointer(rebasing: $0[valueRange])) }
         }

@@ -7,9 +7,6 @@ import GrepvineStorage
 package struct IngestQueue {
     /// The maximum number of writes in flight. More would no longer fit the CPU's cache.
     static let maxPendingWrites = 2048
-    /// The maximum while this many requests are on the general path, as at ONE or ALL. Each costs
-    /// many times more there, and writes that wait beyond the retry timeout are sent again.
-    static let maxPendingGeneralWrites = 256
     /// The maximum number of documents that one turn of the event loop starts.
     static let sliceCount = 1024
     /// The size in bytes after which a turn of the event loop starts no further document.
@@ -138,11 +135,8 @@ package struct IngestQueue {
     /// event loop, so that several of them in one read from a socket do not add up.
     private static let smallBatchCount = 128
 
-    /// Whether another write may start, given the number of requests on the general path.
-    package func hasRoom(generalRequests: Int) -> Bool {
-        let isSlow = generalRequests >= Self.maxPendingGeneralWrites
-        return pendingWrites < (isSlow ? Self.maxPendingGeneralWrites : Self.maxPendingWrites)
-    }
+    /// Whether another write may start.
+    package var hasRoom: Bool { pendingWrites < Self.maxPendingWrites }
 
     /// Begins the work of one turn of the event loop.
     package mutating func beginSlice(_ context: NodeContext) {
@@ -168,27 +162,20 @@ package struct IngestQueue {
         pendingWrites += count
     }
 
-    /// Defers a write that the fast path has declined, or stores it if this node is its only owner.
-    /// Returns false if it must take the general path.
-    package mutating func deferOrStore(
-        _ write: DocumentWrite, _ hash: KeyHash, of batch: Int, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        write.withUnsafeBytes { key, value in
-            let queue = context.replies.order.queueID(of: write.id.session, key.bytes)
-            guard context.replies.order.isIdle(queue) else {
-                batches[batch].postpone(write)
-                return true
-            }
-            // The general path reports why a full node has refused the write.
-            guard !write.contentType.isCollection,
-                case .written = replica.writeLocally(
-                    key, hash.partition, hash, value: value, contentType: write.contentType,
-                    expiry: write.expiry, level: write.level, context)
-            else { return false }
-            batches[batch].result.stored += 1
-            return true
+    /// Counts a document that a single node has stored at once.
+    package mutating func countStored(of batch: Int) { batches[batch].result.stored += 1 }
+
+    /// Defers a write behind an earlier one of its key. Returns false if there is none.
+    package mutating func deferIfBusy(_ write: DocumentWrite, of batch: Int, _ context: NodeContext)
+        -> Bool
+    {
+        let isIdle = write.withUnsafeBytes { key, _ in
+            context.replies.order.isIdle(
+                context.replies.order.queueID(of: write.id.session, key.bytes))
         }
+        guard !isIdle else { return false }
+        batches[batch].postpone(write)
+        return true
     }
 
     /// Returns the batch's deferred writes once all of its other documents have started.

@@ -14,7 +14,7 @@ struct ValueKind: Hashable, CustomStringConvertible {
     }
 
     let type: DataType
-    /// Whether a collection is stored in chunks, or a string is too large for the fast path.
+    /// Whether a collection is stored in chunks, or a string is too large for a shared buffer.
     let isLarge: Bool
 
     static let all = DataType.allCases.flatMap { type in

@@ -42,7 +42,6 @@ struct FullMemoryTests {
     func backsOff() throws {
         let test = TestNode {
             $0.seeds = [GrepvineAddress(host: "h2", port: 1)]
-            $0.limits.allowsFastPath = false
         }
         let others = (2...3).map { NodeID(high: $0, low: $0) }
         let members = ([test.node.id] + others).map { id in
@@ -63,10 +62,7 @@ struct FullMemoryTests {
             at: test.now)
         for (peer, number) in Self.writes(of: test) {
             let reply: WriteCoordinator.Reply = peer == others[0] ? .accepted : .overloaded
-            let header = FrameHeader(kind: PeerMessageKind.writeReply.rawValue, requestID: number)
-            WriteReplyMessage(reply).encoded().withUnsafeBytes {
-                test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
-            }
+            test.answer(write: number, with: reply, from: peer)
         }
         let hasReplied = test.effects.contains {
             if case .reply(.written, id) = $0 { true } else { false }
@@ -85,20 +81,8 @@ struct FullMemoryTests {
         #expect(!slow)
     }
 
-    /// Returns the peer and request ID of each write frame sent since the last call.
+    /// Returns the peer and request ID of each write sent since the last call.
     private static func writes(of test: TestNode) -> [(NodeID, UInt64)] {
-        var found: [(NodeID, UInt64)] = []
-        for peer in test.node.peers.all {
-            peer.outbox.drain { bytes in
-                var rest = bytes
-                while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == PeerMessageKind.write.rawValue {
-                        found.append((peer.id, header.requestID))
-                    }
-                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
-                }
-            }
-        }
-        return found
+        test.takeItems().writes.map { ($0.peer, $0.id) }
     }
 }

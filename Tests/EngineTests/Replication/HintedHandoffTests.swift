@@ -196,19 +196,23 @@ struct HintedHandoffTests {
     }
 
     @Test("a coordinator stores no hint for its own replica (H1)")
-    func ownMiss() {
+    func ownMiss() throws {
         let cluster = ThreeNodeCluster()
         let test = cluster.nodes[0]
-        let owner = cluster.nodes[1].node.id
-        let hint = Self.hint("k")
-        let write = PendingWrite(
-            coordinator: WriteCoordinator(
-                owners: [test.node.id, owner], level: .one, version: hint.version),
-            record: hint.record, partition: hint.partition,
-            purpose: .readRepair(ReadRepairID(version: hint.version, owner: owner)),
-            deadline: test.now.instant)
-        test.change { $0.handoff.storeHint(of: write, for: [$0.id, owner], $0.context) }
-        #expect(test.node.handoff.owners == [owner])
+        let owners = cluster.nodes[1...].map(\.node.id)
+        _ = cluster.client.call("SET", "k", "v")
+        let write = try #require(test.takeItems().writes.first)
+        // A promise keeps the local replica from storing the write.
+        let isPromised = test.node.withReplica { replica, context in
+            let prepare = PaxosPrepareMessage(context.clock.nextBallot(at: context.now.wall))
+            return write.record.key.bytes.withUnsafeBytes {
+                replica.handlePrepare(prepare, on: $0, Partition(of: "k"), context)
+            }
+        }
+        test.answer(write: write.id, with: .accepted, from: owners[0])
+        test.pause(for: .seconds(6))
+        #expect(isPromised && cluster.value(of: "k", at: 0) == nil)
+        #expect(test.node.handoff.owners == [owners[1]])
         #expect(test.node.pendingWork.hints == 1)
     }
 }

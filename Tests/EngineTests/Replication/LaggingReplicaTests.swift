@@ -8,7 +8,7 @@ import Testing
 @testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
-@Suite("The fast path with a lagging replica")
+@Suite("Quorums with a lagging replica")
 struct LaggingReplicaTests {
     private static let keys = (0..<30).map { "key\($0)" }
     private static let writes = keys.map { ["SET", $0, "new"] }
@@ -36,11 +36,11 @@ struct LaggingReplicaTests {
         let cluster = ThreeNodeCluster()
         disconnectThird(cluster)
         let (reply, frames) = cluster.call(Self.writes)
-        #expect(reply == Self.allOK && frames[.writeBatch] == 1 && frames[.write] == nil)
+        #expect(reply == Self.allOK && frames[.writeBatch] == 1)
         let work = cluster.nodes[0].node.pendingWork
         #expect(work.hints == 30 && work.writes == 0)
         let reads = cluster.call(Self.keys.map { ["GET", $0] }).frames
-        #expect(reads[.versionBatch] == 1 && reads[.read] == nil)
+        #expect(reads[.versionBatch] == 1)
         #expect(reconnectThird(cluster)[.behind] == 1)
         #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: 2) == "new" })
         #expect(cluster.nodes[0].node.pendingWork.hints == 0)
@@ -52,7 +52,7 @@ struct LaggingReplicaTests {
         disconnectThird(cluster)
         for _ in 0..<2 {
             let (reply, frames) = cluster.call(Self.writes)
-            #expect(reply == Self.allOK && frames[.writeBatch] == 1 && frames[.write] == nil)
+            #expect(reply == Self.allOK && frames[.writeBatch] == 1)
         }
         let hints = cluster.nodes[0].node.handoff.targets[Self.third]
         #expect(hints?.count == 0 && hints?.counts.dropped == 60)
@@ -96,7 +96,7 @@ struct LaggingReplicaTests {
         _ = cluster.call(Self.keys.map { ["SET", $0, "0"] })
         disconnectThird(cluster)
         let (reply, frames) = cluster.call(Self.keys.map { [command, $0] })
-        #expect(reply == String(repeating: ":1\r\n", count: 30) && frames[.write] == nil)
+        #expect(reply == String(repeating: ":1\r\n", count: 30) && frames[.acceptBatch] == 1)
         _ = reconnectThird(cluster, to: 1)
         _ = reconnectThird(cluster)
         let expected = command == "INCR" ? "1" : ""
@@ -119,7 +119,7 @@ struct LaggingReplicaTests {
         }
         let (reply, frames) = cluster.call(Self.writes)
         #expect(reply == Self.allOK && frames[.forwardBatch] == 1 && frames[.acceptBatch] == 1)
-        #expect(frames[.read] == nil && frames[.write] == nil)
+        #expect(frames[.writeBatch] == nil)
         #expect(cluster.nodes[1].node.pendingWork.hints == 30)
     }
 

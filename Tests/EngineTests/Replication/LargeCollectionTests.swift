@@ -85,8 +85,8 @@ struct LargeCollectionTests {
 
     @Test("only a small round is taken for abandoned after a second", arguments: [1, 300])
     func slowRound(count: Int) {
-        // Without the fast path, a small round prepares too.
-        let cluster = ThreeNodeCluster { $0.limits.allowsFastPath = false }
+        // Without one-phase rounds, a small round prepares too.
+        let cluster = ThreeNodeCluster { $0.limits.allowsOnePhaseRounds = false }
         let proposer = cluster.nodes[0]
         let replica = cluster.nodes[1]
         let arguments = ["sadd"] + Self.elements(0..<count, size: 1000)

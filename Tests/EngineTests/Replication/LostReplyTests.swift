@@ -16,7 +16,6 @@ struct LostReplyTests {
     init() {
         test = TestNode {
             $0.replicas = 2
-            $0.limits.allowsFastPath = false
         }
         let members = [test.node.id, Self.other].map { id in
             Member(
@@ -36,29 +35,11 @@ struct LostReplyTests {
     /// Returns the request ID and `wantsValue` flag of each read sent to the peer since the last
     /// call.
     private func sentReads() -> [(number: UInt64, wantsValue: Bool)] {
-        var found: [(UInt64, Bool)] = []
-        for peer in test.node.peers.all {
-            peer.outbox.drain { bytes in
-                var rest = bytes
-                while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == FrameKind.read.rawValue,
-                        let message = ReadMessage.decode(body)
-                    {
-                        found.append((header.requestID, message.wantsValue))
-                    }
-                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
-                }
-            }
-        }
-        return found
+        test.takeItems().reads.map { ($0.id, $0.wantsValue) }
     }
 
     private func answer(_ number: UInt64, _ answer: ReplicaReadReply) {
-        let header = FrameHeader(
-            kind: FrameKind.readReply.rawValue, requestID: number, epoch: 1)
-        ReadReplyMessage(answer).encoded().withUnsafeBytes {
-            test.node.handle(.frame(header, body: $0, from: Self.other), at: test.now)
-        }
+        test.answer(read: number, with: answer, from: Self.other)
     }
 
     @Test("a duplicate version reply does not cancel the request for the value (R1)")

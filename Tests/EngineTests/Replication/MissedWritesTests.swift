@@ -17,7 +17,7 @@ struct MissedWritesTests {
 
     /// Returns a node that is one of the three owners of every partition.
     private static func member() -> TestNode {
-        let test = TestNode { $0.limits.allowsFastPath = false }
+        let test = TestNode()
         let members = (1...3).map { number in
             Member(
                 id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",

@@ -27,12 +27,12 @@ struct NonOwnerCoordinatorTests {
 
     /// Stores `k` on a single node, then moves all partitions to three connected peers.
     init() {
-        test = TestNode { $0.limits.allowsFastPath = false }
+        test = TestNode()
         _ = TestRedisClient(test).call("SET", "k", "mine")
         test.node.context.route(by: Self.topology(Self.epoch))
         test.node.context.updatePeers()
         for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
-        _ = sent(.write)
+        test.takeItems()
     }
 
     private static func topology(
@@ -76,16 +76,10 @@ struct NonOwnerCoordinatorTests {
     }
 
     /// Replies to a read as an owner on which each key's value is the key itself.
-    private func answer(_ read: Frame) throws {
-        let asked = read.body.withUnsafeBytes { bytes in
-            ReadMessage.decode(bytes).map { (key: Array($0.key), wantsValue: $0.wantsValue) }
-        }
-        let (key, wantsValue) = try #require(asked)
-        let record = Record(key: GrepvineKey(key), version: Self.old, value: key)
-        let answer = ReplicaReadReply(record, at: TestNode.start, withValue: wantsValue)
-        receive(
-            .readReply, read.header.requestID, ReadReplyMessage(answer).encoded(),
-            from: read.peer)
+    private func answer(_ read: SentItems.Read) {
+        let record = Record(key: read.key, version: Self.old, value: read.key.bytes)
+        let answer = ReplicaReadReply(record, at: TestNode.start, withValue: read.wantsValue)
+        test.answer(read: read.id, with: answer, from: read.peer)
     }
 
     private func receipt(of id: RequestID) -> GrepvineWriteReceipt? {
@@ -106,19 +100,18 @@ struct NonOwnerCoordinatorTests {
             : .set("k", value: [1], .bytes, .never, .quorum)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
         // A delete first reads the key to see whether it exists.
-        for read in isDelete ? sent(.read, .projectedRead) : [] {
+        for read in isDelete ? test.takeItems().reads : [] {
             let record = Record(key: "k", version: Self.old, value: [1])
             let reply = ReplicaReadReply(record, at: TestNode.start, withValue: true)
-            let body = ReadReplyMessage(reply).encoded()
-            receive(.readReply, read.header.requestID, body, from: read.peer)
+            test.answer(read: read.id, with: reply, from: read.peer)
         }
-        let writes = sent(.write)
+        let writes = test.takeItems().writes
         try #require(writes.map(\.peer) == Self.owners)
-        #expect(Set(writes.map(\.body)).count == 1)
-        let ack = WriteReplyMessage(.accepted).encoded()
-        receive(.writeReply, writes[0].header.requestID, ack, from: writes[0].peer)
+        #expect(Set(writes.map(\.record)).count == 1)
+        let ack = WriteCoordinator.Reply.accepted
+        test.answer(write: writes[0].id, with: ack, from: writes[0].peer)
         #expect(receipt(of: id) == nil)
-        receive(.writeReply, writes[1].header.requestID, ack, from: writes[1].peer)
+        test.answer(write: writes[1].id, with: ack, from: writes[1].peer)
         let written = try #require(receipt(of: id))
         #expect(written.acks == 2 && written.owners == 3)
         #expect(written.version > Self.old)
@@ -138,23 +131,23 @@ struct NonOwnerCoordinatorTests {
         let id = RequestID(session: 1, number: 2)
         let request = Request.set("k", value: [1], .bytes, .never, .quorum)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
-        let first = sent(.write)
+        let first = test.takeItems().writes
         try #require(first.count == 3)
-        let ack = WriteReplyMessage(.accepted).encoded()
-        let rejection = WriteReplyMessage(.notOwner(epoch: Self.epoch + 1)).encoded()
+        let ack = WriteCoordinator.Reply.accepted
+        let rejection = WriteCoordinator.Reply.notOwner(epoch: Self.epoch + 1)
         for (write, reply) in zip(first, [ack, rejection, rejection]) {
-            receive(.writeReply, write.header.requestID, reply, from: write.peer)
+            test.answer(write: write.id, with: reply, from: write.peer)
         }
         #expect(!test.effects.contains { if case .reply(_, id) = $0 { true } else { false } })
         try receiveNextTopology()
-        let second = sent(.write)
-        try #require(second.map(\.body) == first.map(\.body))
-        #expect(second.allSatisfy { $0.header.epoch == Self.epoch + 1 })
+        let second = test.takeItems().writes
+        try #require(second.map(\.record) == first.map(\.record))
+        #expect(second.allSatisfy { $0.epoch == Self.epoch + 1 })
         for write in [first[0], second[1]] {
-            receive(.writeReply, write.header.requestID, ack, from: write.peer)
+            test.answer(write: write.id, with: ack, from: write.peer)
         }
         #expect(receipt(of: id) == nil, "an ack from the old epoch does not count")
-        receive(.writeReply, second[2].header.requestID, ack, from: second[2].peer)
+        test.answer(write: second[2].id, with: ack, from: second[2].peer)
         #expect(receipt(of: id)?.acks == 2)
     }
 
@@ -163,16 +156,15 @@ struct NonOwnerCoordinatorTests {
         let client = TestRedisClient(test)
         let command = TestRedisClient.command(["MGET", "a", "b"])
         #expect(client.send(command) == "")
-        for read in sent(.read) {
-            receive(
-                .readReply, read.header.requestID, ReadReplyMessage(nil).encoded(), from: read.peer)
+        for read in test.takeItems().reads {
+            test.answer(read: read.id, with: nil, from: read.peer)
         }
         #expect(client.proceed() + client.proceed() == "")
         try receiveNextTopology()
-        let reads = sent(.read)
-        #expect(reads.map(\.header.epoch) == Array(repeating: Self.epoch + 1, count: 4))
-        for read in reads { try answer(read) }
-        for read in sent(.read) { try answer(read) }
+        let reads = test.takeItems().reads
+        #expect(reads.map(\.epoch) == Array(repeating: Self.epoch + 1, count: 4))
+        for read in reads { answer(read) }
+        for read in test.takeItems().reads { answer(read) }
         #expect(client.proceed() == "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
     }
 
@@ -181,19 +173,20 @@ struct NonOwnerCoordinatorTests {
         #expect(test.node.store.statistics.liveKeys == 1)
         let peer = Self.owners[0]
         let key: GrepvineKey = "k"
-        receive(.read, 8, ReadMessage.encoded(wantsValue: true, key: key.bytes), from: peer)
-        let answer = try #require(sent(.readReply).first)
-        #expect(answer.body == ReadReplyMessage(nil).encoded())
-        #expect(answer.header.epoch == Self.epoch)
-        let record = Record(key: key, version: Self.old, value: [1])
-        receive(.write, 9, WriteMessage().encoded(with: record.encoded()), from: peer)
-        let refused = try #require(sent(.writeReply).first)
-        #expect(refused.body == WriteReplyMessage(.notOwner(epoch: Self.epoch)).encoded())
+        test.receive(read: key, wantsValue: true, from: peer)
+        let answer = try #require(sent(.readBatchReply).first)
+        let isNotOwner = answer.body.withUnsafeBytes { bytes in
+            var reader = BatchFrameReader(bytes)
+            return if case .notOwner? = ReadReplyItem(from: &reader)?.answer { true } else { false }
+        }
+        #expect(isNotOwner && answer.header.epoch == Self.epoch)
+        test.receive(write: Record(key: key, version: Self.old, value: [1]), from: peer)
+        #expect(test.takeItems().writeReplies == [.notOwner(epoch: Self.epoch)])
         // The node reads from an owner for its own clients, even at level ONE.
         let client = TestRedisClient(test)
         #expect(client.call("CONSISTENCY", "ONE") == "+OK\r\n")
         #expect(client.call("GET", "k") == "")
-        #expect(sent(.read).count == 1)
+        #expect(test.takeItems().reads.count == 1)
     }
 
     @Test("a topology is replaced only by one with a higher epoch (P4)")
@@ -266,11 +259,11 @@ struct NonOwnerCoordinatorTests {
         let keys = (0..<50).map { "key \($0)" }
         let client = TestRedisClient(test)
         #expect(client.send(TestRedisClient.command(["MGET"] + keys)) == "")
-        let reads = sent(.read)
+        let reads = test.takeItems().reads
         #expect(reads.count == 2 * keys.count, "two owners are a quorum")
-        for read in reads.reversed() { try answer(read) }
+        for read in reads.reversed() { answer(read) }
         #expect(client.proceed() == "", "a second read shows that the values belong together")
-        for read in sent(.read) { try answer(read) }
+        for read in test.takeItems().reads { answer(read) }
         // An array of bulk strings has the same encoding as a command.
         #expect(client.proceed() == String(decoding: TestRedisClient.command(keys), as: UTF8.self))
     }

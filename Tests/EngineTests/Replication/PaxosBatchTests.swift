@@ -12,7 +12,7 @@ struct PaxosBatchTests {
     private let cluster = ThreeNodeCluster()
     private static let keys = (0..<30).map { "k\($0)" }
     private static let singleFrames: [PeerMessageKind] = [
-        .forwardReply, .prepare, .read, .readReply, .write, .writeReply, .promiseRelease,
+        .forwardReply, .promiseRelease,
     ]
 
     private func callForEachKey(_ words: [String]) -> (
@@ -101,13 +101,13 @@ struct PaxosBatchTests {
         #expect((0..<3).allSatisfy { cluster.value(of: "k", at: $0) == "11" })
     }
 
-    @Test("a lock that has expired is taken on the fast path")
+    @Test("a lock that has expired is taken without a prepare")
     func expired() {
         let lock = ["SET", "k", "v", "NX", "PX", "20"]
         #expect(cluster.call([lock, lock]).reply == "+OK\r\n$-1\r\n")
         cluster.advance(.milliseconds(30))
         let (reply, frames) = cluster.call([lock])
-        #expect(reply == "+OK\r\n" && frames[.prepare] == nil)
+        #expect(reply == "+OK\r\n" && frames[.prepareBatch] == nil)
     }
 
     @Test("the reply to a batched command is recovered from the replicas")
@@ -166,7 +166,7 @@ struct PaxosBatchTests {
             $0.context.write(Record(key: GrepvineKey("b"), version: ballot), for: .cleanup)
             $0.dispatchEvents()
         }
-        #expect(node.node.writes.fastPath.count == 2)
+        #expect(node.node.writes.count == 2)
         #expect(node.node.watermark < ballot.clock)
     }
 

@@ -102,7 +102,7 @@ struct PreemptedPromiseTests {
         }
     }
 
-    private func readReply(on test: TestNode) -> ReplicaReadReply {
+    private func readReply(on test: TestNode) -> ReplicaReadStatus {
         test.node.withReplica { replica, context in
             key.bytes.withUnsafeBytes { replica.readReply($0, Partition(of: key), context) }
         }

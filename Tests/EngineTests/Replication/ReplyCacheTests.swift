@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 import Testing
 
@@ -108,10 +109,12 @@ struct ReplyCacheTests {
             #expect(plain == .accepted)
             var replies = ByteWriter()
             ForwardedReplyCodec.write([1], to: Self.id(1), in: &replies)
-            let body = WriteMessage(expected: nil, ballot: ballot).encoded(
-                with: Record(key: key, version: ballot).encoded(), replies: replies.bytes)
-            return body.withUnsafeBytes {
-                replica.replicaWrite($0, epoch: context.epoch, maxValueSize: .max, context)
+            return Record(key: key, version: ballot).encoded().withUnsafeBytes { bytes in
+                replies.bytes.withUnsafeBytes {
+                    replica.mergeRemote(
+                        RecordView(start: bytes.baseAddress!), replica.store.hash(of: key),
+                        WriteTerms(ballot: ballot), replies: $0, context)
+                }
             }
         }
         #expect(reply == .accepted)

@@ -7,7 +7,7 @@ import Testing
 @testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
-@Suite("Read-only commands on the fast path")
+@Suite("Read-only commands whose owners agree")
 struct SharedReadPathTests {
     private static let data = [
         ["SET", "text", "value"], ["SET", "empty", ""], ["SET", "expiring", "v", "EX", "90"],
@@ -53,8 +53,8 @@ struct SharedReadPathTests {
         ]
         _ = cluster.client.send(commands.flatMap { TestRedisClient.command($0) })
         let frames = cluster.exchange()
-        #expect(frames[.versionBatch] == 1 && frames[.read] == nil)
-        let buffered = cluster.nodes[0].node.context.replies.fastPath.replies.count
+        #expect(frames[.versionBatch] == 1)
+        let buffered = cluster.nodes[0].node.context.replies.connections.replies.count
         #expect(buffered == 5)
         let hash = TestRedisClient.command(["a", "1", "", "", "c", "3"])
         #expect(

@@ -105,10 +105,10 @@ struct WriteDeltaTests {
         cluster.recordConflict(on: "k")
         let first = cluster.call([["SADD", "k", "one"]])
         #expect(first.reply == ":1\r\n")
-        #expect(first.frames[.deltaBaseMissing] == 1 && first.frames[.write] == 1)
+        #expect(first.frames[.deltaBatch] == 2 && first.frames[.acceptBatch] == 1)
         Self.expectEqualReplicas(cluster)
         let second = cluster.call([["SADD", "k", "two"]])
-        #expect(second.frames[.deltaBatch] == 2 && second.frames[.write] == nil)
+        #expect(second.frames[.deltaBatch] == 2 && second.frames[.acceptBatch] == nil)
     }
 
     private static let base = Record(
@@ -127,16 +127,16 @@ struct WriteDeltaTests {
         let delta = ValueDelta(
             record.value.span.bytes, against: base.value.span.bytes, version: base.version,
             overhead: base.key.bytes.count)
-        return (record.encoded() + [0, 0, 0, 0, 0, 0]).withUnsafeBytes {
-            delta?.item(replacing: $0, baseKey: base.key)
-        }
+        // The ID and the default terms precede the payload.
+        return record.encoded().withUnsafeBytes { delta?.payload(replacing: $0, baseKey: base.key) }
+            .map { [UInt8](repeating: 0, count: 9) + $0 }
     }
 
     private static func rebuilt(_ item: [UInt8], from base: Record) -> [UInt8]? {
         item.withUnsafeBytes { bytes in
             var reader = BatchFrameReader(bytes)
             var record = ByteWriter()
-            guard let item = DeltaBatchMessage.Item(from: &reader) else { return nil }
+            guard let item = DeltaItem(from: &reader) else { return nil }
             let isValid = withView(base) {
                 item.isBased(on: $0) && item.rebuild(from: $0, into: &record)
             }
@@ -166,8 +166,8 @@ struct WriteDeltaTests {
         for end in item.indices {
             #expect(Self.rebuilt(Array(item[..<end]), from: Self.base) == nil)
         }
-        // The caller looks up the base's key, and the admission is not part of the record.
-        for index in 3..<item.count - 5 {
+        // The caller looks up the base's key, and the ID and the terms are not part of the record.
+        for index in 12..<item.count {
             var corrupt = item
             corrupt[index] ^= 0x81
             #expect(Self.rebuilt(corrupt, from: Self.base) != record.encoded(), "byte \(index)")

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
@@ -33,15 +34,23 @@ struct ZoneRequestTests {
     }
 
     @Test(
-        "a QUORUM read asks the owner in its own zone, on both paths",
+        "a QUORUM read asks the owner in its own zone, also with a coordinator",
         arguments: [1, 2], [false, true])
-    func preference(remote: Int, allowsFastPath: Bool) {
+    func preference(remote: Int, hasMinVersion: Bool) {
         var zones = ["a", "a", "a"]
         zones[remote] = "b"
-        let cluster = ThreeNodeCluster(zones: zones) { $0.limits.allowsFastPath = allowsFastPath }
+        let cluster = ThreeNodeCluster(zones: zones)
         _ = cluster.call([["SET", "k", "v"]])
         cluster.isolated = [remote]
-        #expect(cluster.call([["GET", "k"]]).reply == "$1\r\nv\r\n")
+        let test = cluster.nodes[0]
+        let version = hasMinVersion ? test.node.store.find(GrepvineKey("k"))?.version : nil
+        let id = RequestID(session: 1, number: 1)
+        test.node.handle(
+            .request(.get("k", .quorum, atLeast: version), id, deadline: nil), at: test.now)
+        _ = cluster.exchange()
+        #expect(
+            test.effects.contains { if case .reply(.entry(.some), id) = $0 { true } else { false } }
+        )
     }
 
     @Test("a grep searches the owners in its own zone, and others in their place (G2)")

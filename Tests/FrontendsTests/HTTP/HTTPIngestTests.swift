@@ -121,7 +121,7 @@ struct HTTPIngestTests {
         let fixture = IngestFixture(owners: 3)
         fixture.clients[0].feed(IngestFixture.request("key=id", IngestFixture.lines(0..<100)))
         let frames = try #require(fixture.cluster).exchange()
-        #expect(frames[.writeBatch] == 2 && frames[.write] == nil)
+        #expect(frames[.writeBatch] == 2)
         #expect(fixture.response(of: 0).has(200, #""stored":100"#))
         #expect(fixture.post("key=id", IngestFixture.lines(0..<2, padding: 300_000)).status == 200)
         #expect(fixture.stored("1", at: 2).map { $0.text.utf8.count > 300_000 } == true)
@@ -148,14 +148,14 @@ struct HTTPIngestTests {
         #expect((1 << 20..<2 << 20).contains(held) && !fixture.clients[0].awaitsClient)
     }
 
-    @Test("fewer writes are in flight on the general path")
-    func generalPathWindow() {
+    @Test("as many writes are in flight at ALL as at QUORUM")
+    func windowAtAll() {
         let fixture = IngestFixture(owners: 3)
         let body = IngestFixture.lines(0..<600)
         fixture.clients[0].feed(IngestFixture.request("key=id&consistency=all", body))
         fixture.nodes[0].advance(.milliseconds(5))
         let pending = fixture.nodes[0].node.ingest.pendingWrites
-        #expect(pending == IngestQueue.maxPendingGeneralWrites)
+        #expect(pending == 600)
         #expect(fixture.response(of: 0).has(200, #""stored":600"#))
     }
 
@@ -167,7 +167,7 @@ struct HTTPIngestTests {
         test.node.handle(.linkDown(fixture.nodes[2].node.id), at: test.now)
         fixture.clients[0].feed(IngestFixture.request("key=id", IngestFixture.lines(0..<600)))
         test.advance(.milliseconds(5))
-        let batched = test.node.writes.fastPath.count
+        let batched = test.node.writes.count
         #expect(batched == 600)
         #expect(fixture.response(of: 0).has(200, #""stored":600"#))
         #expect(test.node.pendingWork.hints == 600)

@@ -67,7 +67,7 @@ package final class ReconciliationExperiment {
             key: GrepvineKey("entry:\(written)"),
             version: GrepvineVersion(clock: clock, origin: UInt64(written)),
             value: Array("value \(random.next())".utf8))
-        return WriteMessage().encoded(with: record.encoded())
+        return WriteMessage.encoded(with: record.encoded())
     }
 
     /// Delivers a write to one replica from an unknown coordinator, so that the reply is discarded.

@@ -35,7 +35,7 @@ struct RandomScheduler {
         settings.nodes = random.oneIn(3) ? 4 : 3
         settings.replicas = random.oneIn(12) ? 2 : 3
         let options: [(Schedule.Option, Int)] = [
-            (.disks, 8), (.skew, 3), (.unbatched, 6), (.repair, 12), (.contention, 50), (.idle, 50),
+            (.disks, 8), (.skew, 3), (.prepares, 6), (.repair, 12), (.contention, 50), (.idle, 50),
             (.outage, 20),
         ]
         for (option, rarity) in options where random.oneIn(rarity) {

@@ -24,8 +24,8 @@ package struct Schedule: Hashable, Sendable {
         case disks
         /// The clock of each node is 20 ms ahead of that of the node before it.
         case skew
-        /// Requests take the general path, and all rounds prepare.
-        case unbatched
+        /// All rounds prepare.
+        case prepares
         /// Anti-entropy and tombstone GC run several times a second.
         case repair
         /// The calm operations are repeated beside a stream of SETs, and one of transactions.

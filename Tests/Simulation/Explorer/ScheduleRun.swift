@@ -306,7 +306,7 @@ final class ScheduleRun {
         for kind in [KeyOperation.Kind.set, .get] {
             complete([0, 1].map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
         }
-        if !schedule.options.contains(.unbatched), let node = cluster.processes[2]?.node {
+        if !schedule.options.contains(.prepares), let node = cluster.processes[2]?.node {
             let owned = [0, 1].filter {
                 node.context.isOwner(of: Partition(of: KeyOperation.keys[$0]))
             }

@@ -127,7 +127,7 @@ final class SmallCluster {
         configuration.plantedBugs = PlantedBugs(plantedBug)
         configuration.timeouts.retry = .milliseconds(Self.retry)
         configuration.timeouts.operation = .milliseconds(Self.operationTimeout)
-        configuration.limits.allowsFastPath = !schedule.options.contains(.unbatched)
+        configuration.limits.allowsOnePhaseRounds = !schedule.options.contains(.prepares)
         configuration.limits.valueCompression = .off
         guard schedule.options.contains(.repair) else { return configuration }
         configuration.repair.interval = .milliseconds(200)
@@ -305,7 +305,7 @@ final class SmallCluster {
             guard case .frame(let header, let body, let length) = FrameDecoder().decode(rest),
                 let kind = PeerMessageKind(rawValue: header.kind)
             else { preconditionFailure("the link \(link) carries an invalid frame") }
-            if let special = SpecialCase(kind, body) { reached.insert(special) }
+            reached.formUnion(SpecialCase.found(in: body, of: kind))
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
             // Every connection begins with the topology, and all nodes have the first one.
             if kind == .topology, header.epoch == 1 { continue }
@@ -409,7 +409,7 @@ final class SmallCluster {
         for case let process? in processes where process.node.context.epoch == 1 {
             guard let record = process.node.store.find(key),
                 process.node.replica.promisedBallot(for: key) == nil,
-                !process.node.replica.readReply(record.key, record, partition, process.node.context)
+                !process.node.replica.readReply(record.key, partition, process.node.context)
                     .isRecovering
             else { continue }
             records.append(record)
@@ -434,7 +434,7 @@ extension PeerMessageKind {
     /// Whether the schedule decides when a frame of this kind arrives.
     fileprivate var isScheduled: Bool {
         switch self {
-        case .prepare, .prepareRejected, .promiseRelease, .forwardReply, .forwardBatch,
+        case .promiseRelease, .forwardReply, .forwardBatch,
             .forwardBatchReply, .outcomeQuery, .outcomeReply, .fetchReply, .topology,
             .horizonPropose, .track, .invalidate:
             true

@@ -12,35 +12,46 @@ package enum SpecialCase: CaseIterable, Sendable {
     case outcomeApplied, outcomeNotApplied, outcomeUnknown
     case transactionRecovered, transactionsGrouped, clientWoken
 
-    init?(_ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer) {
+    static func found(in body: UnsafeRawBufferPointer, of kind: PeerMessageKind) -> [SpecialCase] {
+        var reader = BatchFrameReader(body)
+        var found: [SpecialCase?] = []
         switch kind {
-        case .prepareRejected: self = .prepareRejected
-        case .fetchReply: self = .copiedByAntiEntropy
-        case .horizonStable: self = .tombstonesPurged
-        case .readReply:
-            guard let reply = ReadReplyMessage(decoding: body.bytes)?.reply, reply.isRecovering
-            else {
-                return nil
-            }
-            self = reply.isProvisional ? .readLocked : .readWhileRecovering
-        case .writeReply:
-            switch WriteReplyMessage(decoding: body.bytes)?.reply {
-            case .superseded: self = .writeSuperseded
-            case .supersededMayHaveHeld: self = .writeMayHaveBeenHeld
-            case .belowHorizon: self = .writeBelowHorizon
-            case .promised: self = .writeBlocked
-            case .acceptedWhileRecovering: self = .writeNotCounted
-            case .acceptedWhileLocked: self = .writeAboveIntent
-            case .baseMismatch: self = .acceptRefused
-            case .notOwner: self = .writeInOtherEpoch
-            default: return nil
-            }
+        case .fetchReply: return [.copiedByAntiEntropy]
+        case .horizonStable: return [.tombstonesPurged]
+        case .readBatchReply:
+            while let item = ReadReplyItem(from: &reader) { found.append(SpecialCase(item.answer)) }
+        case .writeBatchReply:
+            while let item = WriteReplyItem(from: &reader) { found.append(SpecialCase(item.reply)) }
         case .outcomeReply:
             switch OutcomeReply(decoding: body.bytes) {
-            case .accepted: self = .outcomeApplied
-            case .rejected: self = .outcomeNotApplied
-            default: self = .outcomeUnknown
+            case .accepted: return [.outcomeApplied]
+            case .rejected: return [.outcomeNotApplied]
+            default: return [.outcomeUnknown]
             }
+        default: break
+        }
+        return found.compactMap(\.self)
+    }
+
+    private init?(_ answer: ReadAnswer) {
+        switch answer {
+        case .rejected: self = .prepareRejected
+        case .reply(let status, _) where status.isRecovering:
+            self = status.isProvisional ? .readLocked : .readWhileRecovering
+        case .reply, .notOwner: return nil
+        }
+    }
+
+    private init?(_ reply: WriteCoordinator.Reply?) {
+        switch reply {
+        case .superseded: self = .writeSuperseded
+        case .supersededMayHaveHeld: self = .writeMayHaveBeenHeld
+        case .belowHorizon: self = .writeBelowHorizon
+        case .promised: self = .writeBlocked
+        case .acceptedWhileRecovering: self = .writeNotCounted
+        case .acceptedWhileLocked: self = .writeAboveIntent
+        case .baseMismatch: self = .acceptRefused
+        case .notOwner: self = .writeInOtherEpoch
         default: return nil
         }
     }

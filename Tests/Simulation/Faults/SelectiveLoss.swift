@@ -23,9 +23,9 @@ struct SelectiveLoss {
         switch kind {
         case .incomingWrites:
             target == machine
-                && [.write, .deltaBatch, .writeBatch, .acceptBatch, .fetchReply].contains(frame)
+                && [.deltaBatch, .writeBatch, .acceptBatch, .fetchReply].contains(frame)
         case .outgoingWrites:
-            source == machine && [.write, .deltaBatch, .acceptBatch].contains(frame)
+            source == machine && [.writeBatch, .deltaBatch, .acceptBatch].contains(frame)
         case .topologies: target == machine && frame == .topology
         }
     }

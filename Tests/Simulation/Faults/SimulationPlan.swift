@@ -97,8 +97,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasFailedSyncs = false
     /// Whether the run ends with power failures of all nodes that lose acknowledged writes.
     package private(set) var losesUnsyncedWrites = false
-    /// Whether nodes use the fast path, as they do in four runs in five.
-    package private(set) var allowsFastPath = true
+    /// Whether rounds may skip phase 1, as they do in four runs in five.
+    package private(set) var allowsOnePhaseRounds = true
     /// Whether Redis clients change the expiry of collections at level ONE, beside the writers.
     package private(set) var changesExpiries = false
     /// Whether Redis clients write to numbered databases and flush them during the faults.
@@ -200,7 +200,7 @@ package struct SimulationPlan: Sendable {
         plan.skews = plan.skews.map { $0 / 10 }
         plan.isFaultless = true
         plan.hasRedisClients = true
-        plan.allowsFastPath = allowsFastPath
+        plan.allowsOnePhaseRounds = allowsOnePhaseRounds
         plan.hasRandomSlices = true
         plan.clients = 2
         self = plan
@@ -413,11 +413,11 @@ package struct SimulationPlan: Sendable {
         faultPhaseDuration += .seconds(4 * script.steps.count)
     }
 
-    /// Adds Redis clients, clients that coordinate, full memory, failed syncs and runs without the
-    /// fast path.
+    /// Adds Redis clients, clients that coordinate, full memory, failed syncs and runs in which
+    /// all rounds prepare.
     private mutating func addClientsAndFailedSyncs(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 2 << 56)
-        allowsFastPath = !random.oneIn(5)
+        allowsOnePhaseRounds = !random.oneIn(5)
         hasDirectClients = random.oneIn(3)
         if random.oneIn(4) { addRedisClients(&random) }
         hasFailedSyncs = isPersistent && isSynced && !random.oneIn(4)
@@ -549,7 +549,7 @@ package struct SimulationPlan: Sendable {
         }
         configuration.limits.valueCompression = .off
         configuration.limits.minCompressionBytes = 2 << 10
-        configuration.limits.allowsFastPath = allowsFastPath
+        configuration.limits.allowsOnePhaseRounds = allowsOnePhaseRounds
         configuration.limits.searchBatchSize = searchBatch
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's
         // collections use that format.

@@ -40,8 +40,8 @@ extension Simulator {
         let id = SimulatedRedisSession.firstID + lastSessionID
         let address = client.map { "r\($0)" } ?? "stalled"
         let connection = RedisConnection(
-            id: id, address: address, limits: machine.configuration.limits,
-            commandStats: process.sessions.commandStats, now: process.node.now)
+            id: id, address: address, commandStats: process.sessions.commandStats,
+            now: process.node.now)
         let stream = StreamBuffers(inputLimit: 64 << 20, outputLimit: .max)
         let server = ServerSession(id: id, .resp(connection), stream: stream, address: address)
         let session = SimulatedRedisSession(

@@ -296,8 +296,8 @@ extension Simulator {
         let sessions = process.sessions
         func performEffects() {
             repeat {
-                let fastReplies = process.node.context.replies.fastPath.replies.count
-                if fastReplies > 0 { count("Redis reply on the fast path", times: fastReplies) }
+                let buffered = process.node.context.replies.connections.replies.count
+                if buffered > 0 { count("Redis reply without a coordinator", times: buffered) }
                 sessions.performEffects { perform($0, of: machine, process) }
                 sessions.flushDirty { flush($0, process) }
             } while sessions.needsAnotherPass
@@ -504,13 +504,17 @@ extension Simulator {
         let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
         var rest = bytes
         while !rest.isEmpty {
-            guard case .frame(let header, _, let length) = decoder.decode(rest) else {
+            guard case .frame(let header, let body, let length) = decoder.decode(rest) else {
                 violations.append("a node's outbox contains an invalid frame")
                 return
             }
             switch PeerMessageKind(rawValue: header.kind) {
             case .deltaBatch: count("write sent as a delta")
-            case .deltaBaseMissing: count("delta without its base")
+            case .writeBatchReply:
+                var reader = BatchFrameReader(body)
+                while let item = WriteReplyItem(from: &reader) {
+                    if item.reply == nil { count("delta without its base") }
+                }
             default: break
             }
             send(Array(rest[..<(rest.startIndex + length)]))
@@ -534,7 +538,7 @@ extension Simulator {
         // reporting "nothing was written" relies on an owner not accepting a copy of a write that
         // it has rejected (rule W4). Retries already test writes that are sent twice.
         let kind = kind(of: bytes)
-        if copies.count > 1, [.write, .deltaBatch, .writeBatch, .acceptBatch].contains(kind) {
+        if copies.count > 1, [.deltaBatch, .writeBatch, .acceptBatch].contains(kind) {
             copies.removeLast()
         }
         network.frameBytes[Int(kind?.rawValue ?? 0)] += bytes.count

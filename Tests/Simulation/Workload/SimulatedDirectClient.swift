@@ -29,28 +29,29 @@ final class SimulatedFanOut {
     let client: SimulatedDirectClient
     let key: GrepvineKey
     let epoch: UInt64
-    /// The owners' machines, in the order in which they are contacted.
+    /// The owners and their machines, in the order in which they are contacted.
+    let owners: [NodeID]
     let machines: [Int]
     /// Exactly one of `read` and `write` is set.
-    var read: ReadCoordinator?
-    var write: WriteCoordinator?
+    var read: DirectRead?
+    var write: DirectWrite?
     /// The number of owners contacted so far.
     var sentCount = 0
     /// The machines whose reply is pending, each with whether the value was requested from it.
     var pending: [Int: Bool] = [:]
     var isAcknowledged = false
-    /// Whether a fallback may give the write a new version, because no QUORUM read can ever find
-    /// the current one.
-    var mayUseNewVersion = false
+    /// False if the requests need frames of their own.
+    var mayBatch = true
 
     init(
         call: Int, _ client: SimulatedDirectClient, _ key: GrepvineKey, epoch: UInt64,
-        machines: [Int]
+        owners: [NodeID], machines: [Int]
     ) {
         self.call = call
         self.client = client
         self.key = key
         self.epoch = epoch
+        self.owners = owners
         self.machines = machines
     }
 }

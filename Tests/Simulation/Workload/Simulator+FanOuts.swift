@@ -31,7 +31,7 @@ extension Simulator {
         let minVersion = operation.usesMinVersion ? checker.committedVersion(of: number) : .zero
         let fanOut = SimulatedFanOut(
             call: calls.count, direct, operation.key, epoch: topology.epoch,
-            machines: ownerMachines)
+            owners: owners, machines: ownerMachines)
         log {
             "c\(client) \(fanOut.call) \(operation.verb) \(operation.key)"
                 + " \(operation.level.rawValue) directly at \(ownerMachines)"
@@ -46,7 +46,7 @@ extension Simulator {
         queue.add(.direct(.ownerTimeout(call: fanOut.call)), at: now + Self.ownerTimeout)
         if operation.kind != .get {
             let version = direct.clock.next(at: wall + direct.skew)
-            fanOut.write = WriteCoordinator(
+            fanOut.write = DirectWrite(
                 owners: owners, level: operation.level, version: version)
             var record = Record.tombstone(operation.key, version)
             if case .set(let value, let expiry) = operation.kind {
@@ -58,9 +58,11 @@ extension Simulator {
             }
             for _ in owners { sendWrite(record.encoded(), of: fanOut) }
         } else {
-            fanOut.read = ReadCoordinator(
-                owners: owners, level: operation.level, atLeast: minVersion)
-            sendReads(fanOut.read?.start() ?? [], of: fanOut)
+            let read = DirectRead(
+                operation.key, owners: owners, level: operation.level, atLeast: minVersion)
+            fanOut.read = read
+            fanOut.mayBatch = minVersion == .zero
+            for index in 0..<read.initialRequests { sendRead(of: fanOut, wantsValue: index == 0) }
         }
         return true
     }
@@ -114,20 +116,22 @@ extension Simulator {
         _ requests: [ReadCoordinator.ReplicaRequest], of fanOut: SimulatedFanOut
     ) {
         for request in requests {
-            guard let read = fanOut.read,
-                read.owners.firstIndex(of: request.owner) == fanOut.sentCount
+            guard fanOut.owners.firstIndex(of: request.owner) == fanOut.sentCount
             else { return fallBack(fanOut) }
-            var output = IOBuffer()
-            if read.atLeast == .zero {
-                let kind: FrameKind = request.wantsValue ? .readBatch : .versionBatch
-                appendBatch(kind, fanOut.key.bytes, of: fanOut, to: &output)
-            } else {
-                output.appendRead(
-                    header(.read, of: fanOut), wantsValue: request.wantsValue, key: fanOut.key.bytes
-                )
-            }
-            sendToNextOwner(output.bytes, of: fanOut, wantsValue: request.wantsValue)
+            sendRead(of: fanOut, wantsValue: request.wantsValue)
         }
+    }
+
+    private func sendRead(of fanOut: SimulatedFanOut, wantsValue: Bool) {
+        var output = IOBuffer()
+        if fanOut.mayBatch {
+            let kind: FrameKind = wantsValue ? .readBatch : .versionBatch
+            appendBatch(kind, fanOut.key.bytes, of: fanOut, to: &output)
+        } else {
+            output.appendRead(
+                header(.read, of: fanOut), wantsValue: wantsValue, key: fanOut.key.bytes)
+        }
+        sendToNextOwner(output.bytes, of: fanOut, wantsValue: wantsValue)
     }
 
     private func appendBatch(
@@ -170,10 +174,10 @@ extension Simulator {
         guard let fanOut = fanOuts[call], let index = fanOut.machines.firstIndex(of: owner),
             fanOut.pending.removeValue(forKey: owner) != nil
         else { return }
-        guard let id = fanOut.read?.owners[index] else {
+        guard let step = fanOut.read?.disconnect(at: index) else {
             return handleWriteReply(.lost, of: fanOut, at: index)
         }
-        if let step = fanOut.read?.receiveFailure(.unreachable, from: id) { proceed(fanOut, step) }
+        proceed(fanOut, step)
     }
 
     private func handleOwnerTimeout(call: Int) {
@@ -197,26 +201,22 @@ extension Simulator {
     private func handleReadReply(
         _ reply: ReplicaReadReply?, of fanOut: SimulatedFanOut, at index: Int
     ) {
-        guard let reply, fanOut.read?.clientMayCount(reply) == true,
-            let owner = fanOut.read?.owners[index],
-            let step = fanOut.read?.receive(reply, from: owner)
-        else { return fallBack(fanOut) }
+        guard let reply, let step = fanOut.read?.receive(reply, at: index) else {
+            return fallBack(fanOut)
+        }
         observe(reply.version.clock, by: fanOut.client)
         proceed(fanOut, step)
     }
 
-    private func proceed(_ fanOut: SimulatedFanOut, _ step: ReadCoordinator.Step) {
+    private func proceed(_ fanOut: SimulatedFanOut, _ step: DirectRead.Step) {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
-        case .readRepair, .reconcile: fallBack(fanOut)
-        case .finish(let outcome):
-            guard let response = fanOut.read?.clientResponse(outcome, of: fanOut.key) else {
-                return fallBack(fanOut)
-            }
+        case .fallBack: fallBack(fanOut)
+        case .finish(let entry):
             count("direct read")
             fanOuts[fanOut.call] = nil
-            complete(fanOut, with: response)
+            complete(fanOut, with: .entry(entry))
         }
     }
 
@@ -228,18 +228,10 @@ extension Simulator {
         case .superseded(let version): observe(version.clock, by: fanOut.client)
         default: break
         }
-        guard let owner = fanOut.write?.owners[index],
-            let step = fanOut.write?.receive(reply, from: owner)
-        else { return }
-        switch step {
-        case .finish(.written(let version, let acks)):
+        if let receipt = fanOut.write?.receive(reply, at: index) {
             count("direct write")
             fanOut.isAcknowledged = true
-            let receipt = GrepvineWriteReceipt(
-                version: version, acks: acks, owners: fanOut.machines.count)
             complete(fanOut, with: .written(receipt))
-        case .finish(.conflict(_, isDefinite: true)): fanOut.mayUseNewVersion = true
-        case .wait, .finish, .storeLocally: break
         }
         guard fanOut.pending.isEmpty else { return }
         if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
@@ -254,7 +246,7 @@ extension Simulator {
     /// Ends an acknowledged write, and asks an owner that has it to store hints for the others.
     private func reportMissedWrite(_ fanOut: SimulatedFanOut) {
         fanOuts[fanOut.call] = nil
-        guard let write = fanOut.write, !write.missing.isEmpty,
+        guard let write = fanOut.write?.coordinator, !write.missing.isEmpty,
             let holder = write.owners.firstIndex(where: write.holders.contains)
         else { return }
         count("direct write that an owner missed")
@@ -280,10 +272,10 @@ extension Simulator {
             calls[number].epoch = min(calls[number].epoch, node.process?.epoch ?? 0)
         }
         log { "c\(calls[number].client) \(number) falls back to n\(calls[number].machine)" }
-        if let write = fanOut.write, !write.isCertainlyAbsent {
+        if let write = fanOut.write?.coordinator, !write.isCertainlyAbsent {
             calls[number].timestampFloor = write.version.clock
             calls[number].isRetry = true
-            if !fanOut.mayUseNewVersion, let request = calls[number].request,
+            if fanOut.write?.mayUseNewVersion == false, let request = calls[number].request,
                 let pinned = request.retried(write.version)
             {
                 calls[number].unpinnedRequest = request

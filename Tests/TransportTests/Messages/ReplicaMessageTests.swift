@@ -68,20 +68,16 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("a write carries its condition and its record")
+    @Test("a client's write carries its record, and no conditions")
     func write() {
         let record = Self.records[2].encoded()
-        for expected in [nil, Self.version(3)] {
-            let body = WriteMessage(expected: expected).encoded(with: record)
-            body.withUnsafeBytes { bytes in
-                let found = WriteMessage.decode(bytes)
-                #expect(found?.message.expected == expected)
-                #expect(found.map { Array($0.record) } == record)
-            }
-        }
+        var body = WriteMessage.encoded(with: record)
+        #expect(body.withUnsafeBytes { WriteMessage.record(in: $0).map { Array($0) } } == record)
+        body[0] = 1
+        #expect(body.withUnsafeBytes { WriteMessage.record(in: $0) == nil })
         for count in 0...WriteMessage.size {
             let body = [UInt8](repeating: 0, count: count)
-            #expect(body.withUnsafeBytes { WriteMessage.decode($0) } == nil)
+            #expect(body.withUnsafeBytes { WriteMessage.record(in: $0) == nil })
         }
     }
 
@@ -93,7 +89,7 @@ struct ReplicaMessageTests {
         output.appendWrite(header, record: record)
         output.appendRead(header, wantsValue: true, key: [1, 2, 3])
         let expected =
-            FrameEncoder.encode(header, body: WriteMessage().encoded(with: record))
+            FrameEncoder.encode(header, body: WriteMessage.encoded(with: record))
             + FrameEncoder.encode(
                 header, body: ReadMessage.encoded(wantsValue: true, key: [1, 2, 3]))
         #expect(output.bytes == expected)
@@ -181,12 +177,12 @@ struct ReplicaMessageTests {
     func contradiction() {
         let record = Self.records[0]
         var reply = ReplicaReadReply(record, at: GrepvineTime(milliseconds: 0))
-        reply.version = Self.version(2)
+        reply.status.version = Self.version(2)
         #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
         reply = ReplicaReadReply(record, at: GrepvineTime(milliseconds: 0))
-        reply.state = .evicted
+        reply.status.state = .evicted
         #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
-        reply.state = .tombstone
+        reply.status.state = .tombstone
         #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
     }
 }

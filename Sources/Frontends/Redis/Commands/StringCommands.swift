@@ -4,7 +4,7 @@ import GrepvineEngine
 import GrepvineNodeCore
 import GrepvineTransport
 
-/// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
+/// String commands. `RedisConnection` serves the common forms of GET and SET on its fast route.
 enum StringCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(.mget, DataCommands.readingKeys(.values)),

@@ -38,6 +38,8 @@ package struct RESPCommand {
     package let count: Int
     /// The encoded size of the command, in bytes. The caller consumes this many.
     package internal(set) var length: Int
+    /// Whether the arguments have been moved out of the input.
+    var isCopy = false
 }
 
 /// The result of trying to decode one RESP command.
@@ -128,6 +130,35 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
         RESPArguments(
             of: UnsafeRawPointer(command.base),
             UnsafeBufferPointer(start: table + command.first, count: command.count))
+    }
+
+    /// Copies the arguments of a command, and inserts a prefix before some of them.
+    ///
+    /// - Parameters:
+    ///   - copy: Space for the command's length and the prefixes.
+    ///   - positions: Distinct and in ascending order.
+    mutating func move(
+        _ command: inout RESPCommand, to copy: UnsafeMutablePointer<UInt8>,
+        prefixing positions: [Int],
+        with prefix: [UInt8]
+    ) {
+        var end = 0
+        var remaining = positions[...]
+        for index in 0..<command.count {
+            let range = table[command.first + index]
+            let start = end
+            if remaining.first == index {
+                remaining.removeFirst()
+                (copy + end).update(from: prefix, count: prefix.count)
+                end += prefix.count
+            }
+            (copy + end).update(from: command.base + Int(range.offset), count: Int(range.count))
+            end += Int(range.count)
+            table[command.first + index] = RESPArgumentRange(
+                offset: UInt32(start), count: UInt32(end - start))
+        }
+        command.base = copy
+        command.isCopy = true
     }
 
     /// Discards all parser state, including a partially parsed or partially skipped command. The

@@ -49,50 +49,56 @@ package final class Outbox {
             && !(isBlocked && count >= blockedLimit)
     }
 
-    /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
-    /// kind stay in order, and all of them precede the next frame that `append` adds. Releases
-    /// keep their order with all other items, because one that overtook its prepare would be lost.
-    ///
-    /// - Returns: False if the item does not fit, and is left to the request's retry.
+    /// Appends an item (an ID and an optional payload); see `beginItem`. Returns false if it does
+    /// not fit.
     @discardableResult
     func add(
-        _ header: @autoclosure () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
-        _ payload: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+        _ header: @autoclosure () -> FrameHeader, _ kind: some RawRepresentable<UInt8>,
+        _ id: UInt64, _ payload: UnsafeRawBufferPointer = .init(start: nil, count: 0)
     ) -> Bool {
-        guard fits(8 + payload.count) else {
+        var item = beginItem(header(), kind.rawValue, id, size: payload.count)
+        item?.write(payload)
+        return item != nil
+    }
+
+    /// Appends an item's ID to the batch frame of its kind, and returns the space for `size` more
+    /// bytes, which the caller must fill at once. Items of one kind stay in order, and all of them
+    /// precede the next frame that `append` adds. Releases keep their order with all other items,
+    /// because one that overtook its prepare would be lost.
+    ///
+    /// - Returns: Nil if the item does not fit, and is left to the request's retry.
+    func beginItem(_ header: @autoclosure () -> FrameHeader, _ kind: UInt8, _ id: UInt64, size: Int)
+        -> ItemWriter?
+    {
+        guard fits(8 + size) else {
             dropped += 1
-            return false
+            return nil
         }
+        let release = PeerMessageKind.promiseRelease.rawValue
         if let (open, mark) = openFrame,
-            max(count - mark, payload.count) > Self.maxBatchFrameSize
-                || (open.kind == PeerMessageKind.promiseRelease.rawValue)
-                    != (kind == .promiseRelease)
-                || payload.count >= Self.minUncopiedItemSize && open.kind != kind.rawValue
+            max(count - mark, size) > Self.maxBatchFrameSize
+                || (open.kind == release) != (kind == release)
+                || size >= Self.minUncopiedItemSize && open.kind != kind
         {
             closeFrame()
         }
         if openFrame == nil { openFrame = (stamp(header(), id), frames.beginFrame()) }
-        guard openFrame?.header.kind == kind.rawValue else {
-            addToSideFrame(header, kind, id, payload)
-            return true
-        }
-        frames.append(item: id, payload)
-        return true
+        guard openFrame?.header.kind == kind else { return beginSideItem(header, kind, id, size) }
+        return frames.beginItem(id, size: size)
     }
 
-    private func addToSideFrame(
-        _ header: () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
-        _ payload: UnsafeRawBufferPointer
-    ) {
-        let index = sideFrames.firstIndex { $0.header.kind == kind.rawValue } ?? sideFrames.count
+    private func beginSideItem(
+        _ header: () -> FrameHeader, _ kind: UInt8, _ id: UInt64, _ size: Int
+    ) -> ItemWriter {
+        let index = sideFrames.firstIndex { $0.header.kind == kind } ?? sideFrames.count
         if index == sideFrames.count { sideFrames.append(SideFrame(header())) }
         let frame = sideFrames[index]
         if frame.body.isEmpty {
             frame.header = stamp(header(), id)
             sideBytes += FrameHeader.size
         }
-        frame.body.append(item: id, payload)
-        sideBytes += 8 + payload.count
+        sideBytes += 8 + size
+        return frame.body.beginItem(id, size: size)
     }
 
     private func stamp(_ header: FrameHeader, _ id: UInt64) -> FrameHeader {
@@ -186,11 +192,11 @@ package final class Outbox {
 
 extension IOBuffer {
     @inline(__always)
-    fileprivate mutating func append(item id: UInt64, _ payload: UnsafeRawBufferPointer) {
-        let start = prepare(8 + payload.count).baseAddress.unsafelyUnwrapped
-        start.storeBytes(of: id.littleEndian, as: UInt64.self)
-        UnsafeMutableRawBufferPointer(start: start + 8, count: payload.count).copyMemory(
-            from: payload)
-        commit(8 + payload.count)
+    fileprivate mutating func beginItem(_ id: UInt64, size: Int) -> ItemWriter {
+        var item = ItemWriter(
+            UnsafeMutableRawBufferPointer(rebasing: prepare(8 + size)[..<(8 + size)]))
+        commit(8 + size)
+        item.write(id)
+        return item
     }
 }

@@ -70,7 +70,7 @@ package struct PartitionOwnerLookup {
     }
 
     /// The number of the partition's owners. It is 0 while a majority of them is not a quorum, so
-    /// that requests take the general path.
+    /// that its requests get a coordinator.
     @inline(__always)
     func ownerCount(of partition: Partition) -> Int {
         counts.isEmpty ? maxOwnerCount : Int(counts[Int(partition.number)])
@@ -84,6 +84,13 @@ package struct PartitionOwnerLookup {
     @inline(__always)
     func owner(_ position: Int, of partition: Partition) -> Owner {
         owners[Int(partition.number) * maxOwnerCount + position]
+    }
+
+    /// This node's position in the preference list of a partition that it owns, and whose
+    /// `ownerCount` is not 0.
+    @inline(__always)
+    func ownPreference(in partition: Partition) -> Int {
+        owner(ownerCount(of: partition) - 1, of: partition).preference
     }
 
     func isLocallyOwned(_ partition: Partition) -> Bool { owned.contains(partition) }

@@ -75,13 +75,3 @@ package struct MessageEnvelope {
     /// The sender's request ID, which the reply echoes.
     package var request: UInt64 { header.requestID }
 }
-
-// These encodings are defined in Transport, because the Swift client also uses them.
-
-extension WriteReplyMessage: DecodablePeerMessage {
-    package static let kind = PeerMessageKind.writeReply
-}
-
-extension ReadReplyMessage: DecodablePeerMessage {
-    package static let kind = PeerMessageKind.readReply
-}

@@ -1,12 +1,6 @@
 /// The type of a message between nodes. The raw values are part of the wire format and are never
 /// reused. Each item of a batch starts with its 8-byte request ID (docs/design/replication.md).
 package enum PeerMessageKind: UInt8, CaseIterable {
-    case write = 32
-    case writeReply = 33
-    case read = 34
-    case readReply = 35
-    /// A read that the replica may answer with the reply to a command, in a `readReply`.
-    case projectedRead = 128
     case topologyPull = 36
     case topology = 37
     /// Reports that the sender is in the middle of receiving a frame.
@@ -65,11 +59,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// `MembershipLease`.
     case clock = 67
     case clockReply = 68
-    /// Paxos phase 1: the prepare request, its rejection, and the release of a promise when nothing
-    /// is written.
-    case prepare = 69
-    /// The replica has promised the key to another command.
-    case prepareRejected = 70
+    /// A batch of releases of promises under which nothing is written.
     case promiseRelease = 71
     case forwardReply = 73
     /// FLUSHALL: deletes all records up to a timestamp.
@@ -82,18 +72,21 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case pubSubStatus = 129
     /// The keyspace events of the records that a round or transaction is about to write.
     case keyEvents = 130
-    /// A batch of fast-path writes in their storage encoding, and the IDs of the accepted ones.
-    case writeBatch = 78
-    case writeBatchReply = 79
-    /// A batch of fast-path requests for the versions of length-prefixed keys, and 16 bytes each.
+    /// A batch of writes, each with its terms and its record in the storage encoding.
+    case writeBatch = 143
+    /// The replies to writes of any kind, each with a status.
+    case writeBatchReply = 144
+    /// A batch of requests for the versions of length-prefixed keys.
     case versionBatch = 80
-    case versionBatchReply = 81
     /// PUBSUB: requests a node's subscriber counts for channels or patterns.
     case subscribers = 82
     case subscribersReply = 83
-    /// A batch of fast-path requests for the values of length-prefixed keys, and the records found.
+    /// A batch of requests for the records of length-prefixed keys.
     case readBatch = 84
-    case readBatchReply = 85
+    /// A `readBatch` whose items name a result that may stand for a large value.
+    case projectionBatch = 145
+    /// The replies to reads of any kind, each with a status, a version and any record.
+    case readBatchReply = 146
     /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
     case outcomeQuery = 86
     case outcomeReply = 87
@@ -132,16 +125,16 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case statusReply = 111
     /// Announces an unfinished job.
     case jobNotice = 112
-    /// Batches of Paxos phases 1 and 2. The replies are `versionBatchReply` and `writeBatchReply`.
-    case prepareBatch = 113
-    case acceptBatch = 114
+    /// Paxos phase 1: a batch of reads, each with a ballot.
+    case prepareBatch = 147
+    /// Paxos phase 2: a `writeBatch` of records whose versions are ballots.
+    case acceptBatch = 148
     /// A batch of forwarded atomic commands, and their replies. Each reply has a 4-byte length, and
     /// is a `CompactReply` or encoded as in `forwardReply`.
     case forwardBatch = 115
     case forwardBatchReply = 116
-    /// Accepts whose values are differences from earlier records, and the request for a full one.
-    case deltaBatch = 120
-    case deltaBaseMissing = 121
+    /// An `acceptBatch` whose values are differences from earlier records.
+    case deltaBatch = 149
     /// Client-side caching: a node registers its clients' keys with an owner, which invalidates
     /// them.
     case track = 122
@@ -153,11 +146,8 @@ extension PeerMessageKind {
     /// waiting.
     package var isClientTraffic: Bool {
         switch self {
-        case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
-            .readBatchReply:
-            true
-        case .write, .deltaBatch, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
-        case .projectedRead: true
+        case .writeBatch, .acceptBatch, .deltaBatch, .writeBatchReply: true
+        case .versionBatch, .readBatch, .projectionBatch, .prepareBatch, .readBatchReply: true
         default: false
         }
     }

@@ -49,6 +49,8 @@ package final class PeerTable {
         !all[index].isConnected || all[index].liveness != .alive || all[index].health.isBreakerOpen
     }
 
+    var isAnyLagging: Bool { all.indices.contains(where: isLagging(at:)) }
+
     /// Returns false if a higher boot epoch is known for the peer.
     package func isCurrentBoot(_ bootEpoch: UInt64, of id: NodeID) -> Bool {
         position(of: id).map { all[$0].bootEpoch <= bootEpoch } ?? true

@@ -37,7 +37,7 @@ package struct Proposer: ~Copyable {
     private var lostAttempts: Set<ForwardedCommandID> = []
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
-    private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
+    private static let maxLocalCopySize = ReadPath.maxSmallValueSize
     /// The number of recent conflicts after which even the key's proposer prepares. Each of the
     /// two other owners causes one before it forwards its commands.
     private static let maxOnePhaseConflicts = 3
@@ -164,11 +164,11 @@ package struct Proposer: ~Copyable {
         localCopyBytes += copy?.size ?? 0
         round.stage = .reading(copy)
         reportLargeRound(of: queue, context)
-        return QuorumReadRequest(
-            key: queue.key, ballot: round.ballot,
-            purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
-            deadline: round.deadline, localCopy: copy.map { ($0.outcome.storedVersion, queue) },
-            isRetry: queue.conflicts > 0)
+        var request = QuorumReadRequest(
+            queue.key, ballot: round.ballot, for: .atomic(rewrites: round.rewrites),
+            until: round.deadline)
+        request.localCopy = copy.map { ($0.outcome.storedVersion, queue) }
+        return request
     }
 
     /// Makes a new round a one-phase round, by promising its ballot on the local replica alone.
@@ -334,7 +334,7 @@ package struct Proposer: ~Copyable {
     }
 
     /// Replies to the commands of a round whose write a quorum has accepted.
-    package mutating func finishAcceptedRound(
+    private mutating func finishAcceptedRound(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let round = queue.round

@@ -229,10 +229,10 @@ package struct TransactionCoordinator: ~Copyable {
         let projection: Projection? = run.readsOnlyHeaders(context) ? .header : nil
         let requests = keys.map { key in
             QuorumReadRequest(
-                key: key,
+                key,
                 ballot: run.attempt.keys.position(of: key).flatMap { run.attempt.slots[$0].ballot },
-                purpose: .transaction(id, commit, removalBound: removalBound(key)), atLeast: .zero,
-                deadline: deadline, isRetry: run.history.conflicts > 0, projection: projection)
+                for: .transaction(id, commit, removalBound: removalBound(key)),
+                projection: projection, until: deadline)
         }
         context.emit(.read(requests))
     }

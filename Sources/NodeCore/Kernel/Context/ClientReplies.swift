@@ -5,7 +5,7 @@ import GrepvineStorage
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
 /// connection's requests on the same key in order.
 package final class ClientReplies {
-    package var fastPath = FastPathReplies()
+    package var connections = ConnectionReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     package var order = PerKeySequencer()
     /// The connections whose writes may wait for memory beyond the timeout, because a client can
@@ -32,7 +32,7 @@ package final class ClientReplies {
     /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
     /// this exceeds a limit (rule W6).
     package func pendingBytes(hasEffects: Bool) -> Int {
-        (hasEffects ? valueBytes : 0) + fastPath.bytes
+        (hasEffects ? valueBytes : 0) + connections.bytes
     }
 
     /// Turns the responses to a request into `ComponentEvent.keyspaceStepFinished`, until `endSteps`.
@@ -75,21 +75,21 @@ package final class ClientReplies {
         context.perform(.reply(response, id))
     }
 
-    /// Adds a fast-path reply without a value: a successful SET, or a read of a missing key.
+    /// Adds a connection's reply without a value: a successful SET, or a read of a missing key.
     func add(
-        fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: GrepvineVersion = .zero
+        _ kind: ConnectionReplies.Kind, to id: RequestID, wrote: GrepvineVersion = .zero
     ) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
         if id.origin == .ingest { return components.add(nil, to: id) }
         endReservation(of: id, replySize: 0)
-        fastPath.append(kind, to: id)
+        connections.append(kind, to: id)
     }
 
-    /// Adds the fast-path reply to a read that found a value.
+    /// Adds a connection's reply to a read that found a value.
     func add(_ record: RecordView, of store: borrowing RecordStore, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
         endReservation(of: id, replySize: record.valueLength)
-        fastPath.append(record, of: store, to: id)
+        connections.append(record, of: store, to: id)
     }
 
     /// Releases the memory that is reserved for the reply to a request, if any.

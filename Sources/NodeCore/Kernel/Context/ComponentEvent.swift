@@ -7,10 +7,10 @@ package enum ComponentEvent {
     // Events about replicas and peers.
     /// The given owner may be missing writes in the partition.
     case partitionDirty(Partition, at: NodeID)
-    /// The given owners missed a write that other owners accepted, and need hints.
-    indirect case writeMissed(PendingWrite, by: [NodeID])
-    /// The owner missed fast-path writes that reached their quorum. The records are concatenated.
-    indirect case writesMissed([UInt8], by: NodeID)
+    /// Owners have missed writes that others have accepted; see `WritePath.takeMissed`.
+    case writesMissed
+    /// An owner has answered the write of the hint with this ID.
+    indirect case hintAnswered(UInt64, WriteCoordinator.Reply, from: NodeID)
     /// Several consecutive requests to the peer have timed out.
     case peerUnresponsive(NodeID)
     /// A connected peer has left the cluster, and no reply from it will arrive.
@@ -57,8 +57,8 @@ package enum ComponentEvent {
 
     // Events about individual keys.
     case read([QuorumReadRequest])
-    /// Requests replication of a record that already has a version.
-    indirect case write(PendingWrite)
+    /// Requests the write of a record to a replica that a read has found to be stale.
+    indirect case repair(ReadRepairID, Record, OpenSpan?)
     /// Requests phase 2 of a Paxos round or transaction for each record.
     case accept([AcceptRequest])
     /// Requests that a mutation be assigned a version and replicated as a plain write.
@@ -73,8 +73,6 @@ package enum ComponentEvent {
     indirect case readFinished(GrepvineKey, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A quorum has the version of the local copy with which the queue's round has started.
     case localCopyConfirmed(CommandQueue)
-    /// A quorum has accepted the write of the queue's round on the fast path.
-    case roundAccepted(CommandQueue)
     /// The write of the queue's round is neither chosen nor lost, and needs a fence.
     case roundBlocked(CommandQueue)
     /// An owner has refused a round on the key that has succeeded, and may lack the next base too.
@@ -83,14 +81,9 @@ package enum ComponentEvent {
     case roundDue(CommandQueue)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.
     case stepDue(TransactionID)
-    /// A quorum has accepted a write of the transaction on the fast path.
-    case transactionAccepted(TransactionID, GrepvineVersion, acks: Int)
-    /// A write requested by another component, not directly by a client, has finished.
-    indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
-    /// A round's accept has lost, but a replica may have stored it. Its outcome follows.
-    case acceptLost(CommandQueue)
-    /// The same for a write of a transaction.
-    case transactionWriteLost(TransactionID)
+    /// A write that another component has requested has its outcome. If `mayBeStored`, it has lost,
+    /// but a replica may have stored it (rule W4).
+    case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome, mayBeStored: Bool)
     /// Requests one run of a blocking command.
     indirect case attempt(Transaction, RequestID)
     /// One run of a blocking command has ended.
@@ -115,24 +108,6 @@ package enum KeyspaceStepResult {
     case response(Response)
 }
 
-/// A read on behalf of an atomic command or a transaction. It is at QUORUM unless its purpose
-/// says otherwise.
-package struct QuorumReadRequest {
-    let key: GrepvineKey
-    let ballot: GrepvineVersion?
-    let purpose: PendingRead.Purpose
-    /// A version that some owner is known to store; the read must return at least this version.
-    let atLeast: GrepvineVersion
-    let deadline: Instant
-    /// The version of the local record, if the round of this queue has just read it. The read may
-    /// then end with `localCopyConfirmed` instead of returning the record.
-    var localCopy: (version: GrepvineVersion, queue: CommandQueue)?
-    /// Whether the proposer has had a conflict. A batched prepare cannot wait for its turn.
-    var isRetry = false
-    /// The result that serves the reader in place of a large value.
-    var projection: Projection?
-}
-
 /// The replication of one record of an atomic command or transaction to all owners (Paxos phase 2).
 /// The record's version is the ballot.
 package struct AcceptRequest {
@@ -152,7 +127,7 @@ package struct AcceptRequest {
     var deltaBase: GrepvineKey?
     /// The difference from that record, if the sender has it.
     var delta: ValueDelta?
-    /// Makes the accept conditional; see `AcceptBatchMessage.Suffix.base`.
+    /// Makes the accept conditional; see `WriteTerms.base`.
     var base: GrepvineVersion?
 }
 
@@ -166,17 +141,25 @@ extension NodeContext {
         emit(.execute(queued, key))
     }
 
-    /// Starts a quorum read for an atomic command or transaction.
+    /// Starts a read for a component. It is at QUORUM unless its purpose says otherwise.
     ///
     /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
     ///   (rule C2).
     func read(
         _ key: GrepvineKey, under ballot: GrepvineVersion?, for purpose: PendingRead.Purpose,
-        atLeast: GrepvineVersion = .zero, isRetry: Bool = false, until deadline: Instant
+        atLeast: GrepvineVersion = .zero, until deadline: Instant
     ) {
+        var level = GrepvineConsistency.quorum
+        var projection: Projection?
+        if case .deltaBase = purpose { level = .one }
+        if case .zone = purpose {
+            level = .localQuorum
+            projection = .reply(AtomicCommand("exists"))
+        }
         let request = QuorumReadRequest(
-            key: key, ballot: ballot, purpose: purpose, atLeast: atLeast, deadline: deadline,
-            isRetry: isRetry)
+            key, level: level, ballot: ballot, for: purpose, atLeast: atLeast,
+            projection: projection,
+            until: deadline)
         emit(.read([request]))
     }
 

@@ -83,7 +83,7 @@ extension NodeContext {
     /// The peer's index in the peer table, if forwarded commands and their replies may be sent to
     /// it in batches.
     func paxosBatchPeer(_ node: NodeID) -> Int? {
-        guard limits.allowsFastPath, let index = peers.position(of: node) else { return nil }
+        guard let index = peers.position(of: node) else { return nil }
         return peers.acceptsBatches(at: index) ? index : nil
     }
 
@@ -125,14 +125,9 @@ extension NodeContext {
     }
 
     /// Builds a frame header with the current topology epoch.
-    ///
-    /// - Parameter timestamp: The clock value to send; nil for the latest timestamp.
-    func header(of kind: PeerMessageKind, request: UInt64 = 0, timestamp: HybridTimestamp? = nil)
-        -> FrameHeader
-    {
+    func header(of kind: PeerMessageKind, request: UInt64 = 0) -> FrameHeader {
         FrameHeader(
-            kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
-            clock: (timestamp ?? clock.latest).rawValue)
+            kind: kind.rawValue, requestID: request, epoch: epoch, clock: clock.latest.rawValue)
     }
 
     /// Counts and logs an invalid frame. The caller closes the connection.
@@ -258,7 +253,7 @@ extension NodeContext {
     /// leave every refused round undecided.
     func allowsOnePhase(in partition: Partition, _ replica: LocalReplica) -> Bool {
         let owners = routes.ownerCount(of: partition)
-        guard limits.allowsFastPath, (2...3).contains(owners), isOwner(of: partition),
+        guard limits.allowsOnePhaseRounds, (2...3).contains(owners), isOwner(of: partition),
             replica.partitions.countsForQuorum(partition)
         else { return false }
         return (0..<owners - 1).allSatisfy { position in

@@ -426,7 +426,7 @@ extension NodeContext {
     }
 
     /// Whether no effects or replies are waiting for the runtime.
-    package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
+    package var isDrained: Bool { effects.isEmpty && replies.connections.isEmpty }
 
     /// Returns the failure for a key that clients may not use, or nil if the key is valid.
     package func failure(ofKey key: [UInt8]) -> GrepvineError? {
@@ -599,7 +599,7 @@ extension NodeContext {
         let pending = reads.count + writes.count + atomicCommands.count
         let read = reads.bytesHeld + replies.pendingBytes(hasEffects: !effects.isEmpty)
         let written =
-            writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
+            writes.pacingBytes + replies.order.bytes
             + atomicCommands.forwardedBytes
         return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
             && written < min(limits.maxPeerOutputBytes / 2, memoryShare)

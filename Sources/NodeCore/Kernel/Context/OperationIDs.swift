@@ -1,10 +1,10 @@
-/// Identifies a write on the general path.
+/// Identifies a write in flight.
 package struct WriteID {
     package let number: UInt64
     package init(_ number: UInt64) { self.number = number }
 }
 
-/// Identifies a read on the general path.
+/// Identifies a read in flight.
 package struct ReadID {
     package let number: UInt64
     package init(_ number: UInt64) { self.number = number }

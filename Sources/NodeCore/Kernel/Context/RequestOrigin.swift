@@ -37,7 +37,7 @@ extension RequestID {
 
 /// The replies to the requests of this node's components, until their senders take them.
 package struct ComponentReplies {
-    /// The response is nil for a write that has succeeded on the fast path.
+    /// The response is nil for a write that `WritePath.beginSet` has completed.
     package typealias Reply = (number: UInt64, response: Response?)
 
     private var queues: [[Reply]] = RequestOrigin.allCases.map { _ in [] }

@@ -294,8 +294,8 @@ public struct NodeLimits: Sendable {
     package var minCompressionBytes: Int?
     /// Number of evictions remembered per partition; nil for as many as memory allows.
     package var evictionHistorySize: Int?
-    /// Whether reads and writes may take the fast path. The simulator disables it in some runs.
-    package var allowsFastPath = true
+    /// Whether a Paxos round may skip phase 1. The simulator forbids it in some runs.
+    package var allowsOnePhaseRounds = true
     /// Maximum number of operations waiting for replies from other replicas. Default: 65,536.
     public var maxPendingOperations = 65_536
     /// Maximum bytes of records held by operations that wait for other replicas. Default: 256 MiB.

@@ -74,21 +74,6 @@ package struct HintedHandoff {
 
 /// Storing hints, and replaying them at the pace of the owner's acks (rules H1, H2).
 extension HintedHandoff {
-    /// Stores a hint for each owner that may still lack a write whose client has received its
-    /// reply.
-    package mutating func storeHint(
-        of write: PendingWrite, for owners: [NodeID], _ context: NodeContext
-    ) {
-        for owner in owners where context.topology?.isOwner(owner, of: write.partition) == true {
-            // The local replica had no capacity for the write; anti-entropy will fetch it.
-            if owner == context.id {
-                context.markDirty(write.partition)
-            } else {
-                write.record.withUnsafeBytes { storeHints($0, for: owner, context) }
-            }
-        }
-    }
-
     /// Stores a hint for a write that a client coordinated and an owner missed. The hint uses the
     /// local copy of the record. If that copy is newer, its own coordinator is responsible and no
     /// hint is stored. Returns false if the message is malformed.
@@ -173,8 +158,11 @@ extension HintedHandoff {
             let requestID = context.nextID()
             let deadline = context.now.instant + context.timeouts.operation
             update(owner) { $0.markInFlight(hint, requestID, deadline: deadline) }
-            let body = WriteMessage(expected: nil).encoded(with: hint.record)
-            guard context.send(.write, requestID, body, to: owner, deadline: deadline) else {
+            let isSent = hint.record.withUnsafeBytes {
+                context.peers[owner]?.outbox.addWrite(
+                    .writeBatch, requestID, WriteTerms(), $0, context)
+            }
+            guard isSent == true else {
                 return update(owner) { target in
                     target.requeue(requestID)
                     target.backOff(now: context.now.instant)
@@ -183,8 +171,7 @@ extension HintedHandoff {
         }
     }
 
-    /// Handles a write reply that matches no pending client write. The reply is ignored unless it
-    /// belongs to an in-flight hint.
+    /// Handles `ComponentEvent.hintAnswered`. The reply is ignored unless the hint is in flight.
     package mutating func handleWriteReply(
         _ reply: WriteCoordinator.Reply, of requestID: UInt64, from owner: NodeID,
         _ context: NodeContext, _ replica: LocalReplica

@@ -43,21 +43,3 @@ package enum FanOutReplies {
         return reader.isAtEnd
     }
 }
-
-extension ReadCoordinator {
-    /// Whether a client may count this reply. A recovering owner may return a value whose tombstone
-    /// was purged, and the other owners' batched replies would not reveal that (rule T4).
-    package func clientMayCount(_ reply: ReplicaReadReply) -> Bool {
-        !(reply.isRecovering && reply.isStoredRecord && level == .one)
-    }
-
-    /// Returns the result of a client's read of `key`, or nil if a node must coordinate the read.
-    package func clientResponse(_ outcome: Outcome, of key: GrepvineKey) -> Response? {
-        switch outcome {
-        case .value(let record) where record.key == key:
-            .entry(StoredEntry(record, mayBeStale: mayBeStale))
-        case .absent, .tombstone, .expired, .evicted: .entry(nil)
-        case .value, .failed: nil
-        }
-    }
-}

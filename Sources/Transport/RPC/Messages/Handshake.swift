@@ -3,9 +3,9 @@ package import GrepvineDistCore
 /// The RPC protocol versions that this build supports.
 package enum ProtocolVersion {
     /// The versions between a client and a node. They differ only in the messages between nodes.
-    package static let supported: ClosedRange<UInt16> = 8...11
+    package static let supported: ClosedRange<UInt16> = 8...12
     /// The versions between two nodes.
-    package static let betweenNodes: ClosedRange<UInt16> = 11...11
+    package static let betweenNodes: ClosedRange<UInt16> = 12...12
 
     package static let upgradeAdvice =
         "nodes of these two releases cannot share a cluster; stop all nodes, and start all with the"

@@ -1,76 +1,21 @@
 package import GrepvineDistCore
 
-// The bodies of replica read and write frames, sent by coordinating nodes and clients. They use a
-// fixed binary layout and carry records in the storage format, so a replica appends the received
+// The bodies of replica read and write frames, sent by clients that coordinate. They use a fixed
+// binary layout and carry records in the storage format, so a replica appends the received
 // bytes without re-encoding them (docs/design/front-ends.md).
 
-/// The body of a `write` frame: a 24-byte header, the client replies of any atomic
-/// (read-modify-write) commands that produced the record, and the record. Header byte 0 is the kind
-/// of write (low four bits) and its admission, bytes 1 to 7 are the length of the replies, and the
-/// rest is the expected version or the Paxos ballot.
-package struct WriteMessage {
-    /// For a conditional write: the replica accepts the record only if its stored version is not
-    /// higher than this one.
-    package var expected: GrepvineVersion?
-    /// The Paxos ballot, if this write is phase 2 (accept) of an atomic command. The promise made
-    /// to this ballot does not block the write (rule C2).
-    package var ballot: GrepvineVersion?
-    package var admission = WriteAdmission.ordinary
-    /// For a plain write: whether it can be acknowledged without a majority of the owners.
-    package var isWeak = false
-
+/// The body of a client's `write` frame: 24 zero bytes and the record.
+package enum WriteMessage {
     package static let size = 24
 
-    /// Creates a write header. If both arguments are given, `expected` is ignored.
-    package init(expected: GrepvineVersion? = nil, ballot: GrepvineVersion? = nil) {
-        self.expected = ballot == nil ? expected : nil
-        self.ballot = ballot
+    package static func encoded(with record: [UInt8]) -> [UInt8] {
+        [UInt8](repeating: 0, count: size) + record
     }
 
-    /// Returns the frame body for `record`.
-    ///
-    /// - Parameter replies: The encoded replies of atomic commands. Ignored unless the write has a
-    ///   ballot.
-    package func encoded(with record: [UInt8], replies: [UInt8] = []) -> [UInt8] {
-        let replies = ballot == nil ? [] : replies
-        var body = ByteWriter(capacity: Self.size + replies.count + record.count)
-        let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : isWeak ? 3 : 0
-        body.write(kind | UInt64(admission.rawValue) << 4 | UInt64(replies.count) << 8)
-        body.write(ballot ?? expected ?? GrepvineVersion.zero)
-        body.write(raw: replies)
-        body.write(raw: record)
-        return body.bytes
-    }
-
-    /// Returns the saved atomic command replies in `body`, which `decode` must already have
-    /// accepted.
-    package static func replies(in body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        let count = Int(truncatingIfNeeded: body.word(at: 0) >> 8)
-        return UnsafeRawBufferPointer(rebasing: body[size..<size + count])
-    }
-
-    /// Decodes the header and returns it with the record's bytes, which are not validated here.
-    /// Returns nil if the header is malformed.
-    package static func decode(
-        _ body: UnsafeRawBufferPointer
-    ) -> (message: WriteMessage, record: UnsafeRawBufferPointer)? {
-        guard body.count > size else { return nil }
-        let version = body.version(at: 8)
-        var message: WriteMessage
-        let header = body.word(at: 0)
-        let replies = header >> 8
-        guard replies < UInt64(body.count - size), replies == 0 || header & 0xf == 2,
-            let admission = WriteAdmission(rawValue: UInt8(header & 0xff) >> 4)
-        else { return nil }
-        switch header & 0xf {
-        case 0, 3: message = WriteMessage()
-        case 1: message = WriteMessage(expected: version)
-        case 2: message = WriteMessage(ballot: version)
-        default: return nil
-        }
-        message.admission = admission
-        message.isWeak = header & 0xf == 3
-        return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(replies))...]))
+    /// Returns the record's bytes, which are not validated here; nil if the header is malformed.
+    package static func record(in body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        guard body.count > size, body.word(at: 0) == 0 else { return nil }
+        return UnsafeRawBufferPointer(rebasing: body[size...])
     }
 }
 
@@ -148,58 +93,6 @@ package enum ReadMessage {
     }
 }
 
-/// The body of a Paxos phase 1 (prepare) request: it reads a key and asks the replica for a promise
-/// (rule C2). The layout is a 24-byte header, 24 more bytes for a transaction ID if there is one,
-/// then the key.
-///
-/// The replica sends a read reply, or an empty rejection frame, after which the proposer retries
-/// later or with a higher ballot.
-package struct PaxosPrepareMessage: Hashable, Sendable {
-    package var ballot: GrepvineVersion
-    package var wantsValue = false
-    /// The multi-key transaction that reserves the key through this Paxos promise, if any. Other
-    /// proposers must learn that transaction's outcome before they preempt the promise.
-    package var transaction: CommitRecord.ID?
-
-    package init(
-        _ ballot: GrepvineVersion, wantsValue: Bool = false, for transaction: CommitRecord.ID? = nil
-    ) {
-        self.ballot = ballot
-        self.wantsValue = wantsValue
-        self.transaction = transaction
-    }
-
-    private static let headerSize = 24
-
-    package func encoded(key: [UInt8]) -> [UInt8] {
-        var body = ByteWriter(capacity: 2 * Self.headerSize + key.count)
-        body.write(UInt64((wantsValue ? 1 : 0) | (transaction == nil ? 0 : 2)))
-        body.write(ballot)
-        if let transaction {
-            body.write(transaction.packed)
-            body.write(transaction.ballot)
-        }
-        body.write(raw: key)
-        return body.bytes
-    }
-
-    package static func decode(
-        _ body: UnsafeRawBufferPointer
-    ) -> (PaxosPrepareMessage, key: UnsafeRawBufferPointer)? {
-        guard body.count > headerSize, body.word(at: 0) < 4 else { return nil }
-        let flags = body.word(at: 0)
-        let header = flags & 2 == 0 ? headerSize : 2 * headerSize
-        guard body.count > header, body.count <= header + GrepvineKey.maxLength else { return nil }
-        var message = PaxosPrepareMessage(body.version(at: 8), wantsValue: flags & 1 != 0)
-        if flags & 2 != 0 {
-            message.transaction = CommitRecord.ID(
-                packed: body.word(at: 24), ballot: body.version(at: 32))
-            guard message.transaction != nil else { return nil }
-        }
-        return (message, UnsafeRawBufferPointer(rebasing: body[header...]))
-    }
-}
-
 /// The body of a `missedWrite` frame: it reports that `owner` appears to lack this version of
 /// `key`, so that the receiver, which holds the version, stores a hint (rule H1). It has no reply.
 package struct MissedWriteMessage: Hashable, Sendable, WireStruct {
@@ -266,7 +159,7 @@ package struct ReadReplyMessage {
             guard version.origin == 0 else { return nil }
             reply = .absent(stablePoint: version.clock, isRecovering: isRecovering)
         }
-        reply.isProvisional = header & 1 << 17 != 0
+        reply.status.isProvisional = header & 1 << 17 != 0
         switch (header & 0xff, body.byteCount) {
         case (0, 24): self.reply = nil
         case (1, 24): self.reply = reply

@@ -28,9 +28,20 @@ struct BackgroundSpanTests {
         let root = try #require(spans.named("hint replay").first)
         let trace = spans.filter { $0.value.traceID == root.value.traceID }
         #expect(root["grepvine.hints"] == .integer(300) && !root.value.isError)
-        #expect(root["grepvine.omitted_spans"] == .integer(300 - OpenSpan.maxDescendants))
-        #expect(trace.count == 1 + 2 * OpenSpan.maxDescendants)
+        #expect(trace.count < 20, "the hints of a frame share their spans")
         #expect(trace.paths.contains("hint replay@0 > replica/write@0 > replica/write@2"))
+    }
+
+    @Test("a trace counts the spans beyond its limit instead of recording them")
+    func omittedSpans() throws {
+        let peer = test.nodes[2].node.id
+        let span = try #require(test.nodes[0].node.context.beginTrace("task", .hints, with: peer))
+        for _ in 0..<300 { span.child("step")?.end() }
+        span.end()
+        let spans = test.takeSpans()
+        let root = try #require(spans.named("task").first)
+        #expect(root["grepvine.omitted_spans"] == .integer(300 - OpenSpan.maxDescendants))
+        #expect(spans.count == 1 + OpenSpan.maxDescendants)
     }
 
     @Test("a Merkle repair has spans on both owners")

@@ -13,11 +13,11 @@ struct RequestSpanTests {
         nodes.flatMap { ["\(root) > \(name)@0", "\(root) > \(name)@0 > \(name)@\($0)"] }
     }
 
-    @Test("a QUORUM write is one trace with spans from three nodes", arguments: [true, false])
-    func write(allowsFastPath: Bool) throws {
-        let test = TracedCluster { $0.limits.allowsFastPath = allowsFastPath }
+    @Test("a QUORUM write is one trace with spans from three nodes")
+    func write() throws {
+        let test = TracedCluster()
         let (reply, frames) = test.cluster.call([["SET", "secret-key", "secret-value"]])
-        #expect(reply == "+OK\r\n" && frames[allowsFastPath ? .writeBatch : .write] == 2)
+        #expect(reply == "+OK\r\n" && frames[.writeBatch] == 2)
         let spans = test.takeSpans()
         let expected = ["SET@0"] + Self.fanOut("SET@0", "replica/write", to: [1, 2])
         #expect(spans.paths == expected.sorted() && test.openCount == 0)
@@ -82,7 +82,7 @@ struct RequestSpanTests {
         let spans = test.takeSpans()
         let count = spans.named("SET").count
         #expect((75...125).contains(count) && spans.count == 5 * count && test.openCount == 0)
-        #expect(frames[.write] == nil && frames[.writeBatch] ?? .max <= 4 * count + 2)
+        #expect(frames[.writeBatch] ?? .max <= 4 * count + 2)
     }
 
     @Test("requests beyond the rate limit are served without a trace, and counted")

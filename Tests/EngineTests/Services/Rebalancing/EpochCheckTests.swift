@@ -23,32 +23,6 @@ struct EpochCheckTests {
                 members: old.members, owners: old.owners, rebalance: state))
     }
 
-    /// The body of a request about `key`, and the body of the reply that rejects it.
-    private static func messages(_ kind: PeerMessageKind, _ key: GrepvineKey)
-        -> (request: [UInt8], rejection: [UInt8])
-    {
-        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 4)
-        let record = Record(key: key, version: version, value: [65]).encoded()
-        let id: [UInt8] = [9, 0, 0, 0, 0, 0, 0, 0]
-        let notOwner = WriteReplyMessage(.notOwner(epoch: 7)).encoded()
-        switch kind {
-        case .write: return (WriteMessage().encoded(with: record), notOwner)
-        case .writeBatch: return (id + record, notOwner)
-        case .read:
-            let read = ReadMessage.encoded(wantsValue: true, key: key.bytes)
-            return (read, ReadReplyMessage(nil).encoded())
-        case .pull:
-            let pull = RecoveryPullMessage(
-                partition: Partition(of: key), cursor: 0, digest: .empty, horizon: .none)
-            return (
-                pull.encoded(),
-                RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
-            )
-        default:
-            return (id + [UInt8(key.bytes.count), 0] + key.bytes, ReadReplyMessage(nil).encoded())
-        }
-    }
-
     /// Delivers a request from the first node, and returns the bodies of the frames sent to it.
     private func replies(to body: [UInt8], _ kind: PeerMessageKind, epoch: UInt64) -> [[UInt8]] {
         let sender = cluster.nodes[0].node.id
@@ -70,18 +44,36 @@ struct EpochCheckTests {
 
     @Test(
         "a replica serves only epochs from the partition's last change to its own (M1)",
-        arguments: [PeerMessageKind.write, .writeBatch, .read, .readBatch, .versionBatch, .pull]
-            .map(\.rawValue),
+        arguments: ["write", "read", "version", "pull"],
         [
             (key: "moved", epoch: 4, isServed: false), ("moved", 5, true), ("moved", 7, true),
             ("moved", 8, false), ("other", 1, true), ("other", 8, false),
         ])
-    func check(kind: UInt8, request: (key: String, epoch: Int, isServed: Bool)) throws {
-        let kind = try #require(PeerMessageKind(rawValue: kind))
-        let (body, rejection) = Self.messages(kind, GrepvineKey(request.key))
-        let replies = replies(to: body, kind, epoch: UInt64(request.epoch))
-        #expect(!replies.isEmpty && replies.contains(rejection) != request.isServed)
+    func check(kind: String, request: (key: String, epoch: Int, isServed: Bool)) throws {
+        let test = cluster.nodes[1]
+        let sender = cluster.nodes[0].node.id
+        let key = GrepvineKey(request.key)
+        let epoch = UInt64(request.epoch)
+        switch kind {
+        case "write":
+            let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 4)
+            test.receive(
+                write: Record(key: key, version: version, value: [65]), from: sender, epoch: epoch)
+            #expect(
+                test.takeItems().writeReplies == [
+                    request.isServed ? .accepted : .notOwner(epoch: 7)
+                ])
+        case "pull":
+            let pull = RecoveryPullMessage(
+                partition: Partition(of: key), cursor: 0, digest: .empty, horizon: .none)
+            let rejection = RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
+            let replies = replies(to: pull.encoded(), .pull, epoch: epoch)
+            #expect(!replies.isEmpty && replies.contains(rejection) != request.isServed)
+        default:
+            test.receive(read: key, wantsValue: kind == "read", from: sender, epoch: epoch)
+            #expect(test.takeItems().readReplies.map { $0 != nil } == [request.isServed])
+        }
         let isStored = cluster.value(of: request.key, at: 1) != nil
-        #expect(isStored == (request.isServed && [.write, .writeBatch].contains(kind)))
+        #expect(isStored == (request.isServed && kind == "write"))
     }
 }

@@ -37,7 +37,7 @@ struct SingleOwnerForwardingTests {
 
     @Test("a proposer that becomes the only owner during a round applies the command once (C6)")
     func lastOwner() {
-        let cluster = ThreeNodeCluster(owners: 2) { $0.limits.allowsFastPath = false }
+        let cluster = ThreeNodeCluster(owners: 2) { $0.limits.allowsOnePhaseRounds = false }
         cluster.delayed = (from: 2, to: 1)
         #expect(cluster.call([["INCR", "visits"]]).reply == "")
         // The promise arrives, and the write is held back.

@@ -1,5 +1,7 @@
-/// Identifies a request between nodes. The fast paths of reads and writes number their requests
-/// independently, so the number alone is ambiguous.
+import GrepvineTransport
+
+/// Identifies a request between nodes. Reads and writes number their requests independently,
+/// so the number alone is ambiguous.
 package struct CallID: Hashable {
     /// A group of requests that share their kinds of reply.
     package enum Family {
@@ -29,19 +31,19 @@ extension PeerMessageKind {
 
     var traceRole: TraceRole {
         switch self {
-        case .write, .writeBatch: .request(.write, name: "replica/write")
+        case .writeBatch: .request(.write, name: "replica/write")
         case .acceptBatch, .deltaBatch: .request(.write, name: "replica/accept")
-        case .read, .projectedRead, .readBatch, .versionBatch:
+        case .projectionBatch, .readBatch, .versionBatch:
             .request(.read, name: "replica/read")
-        case .prepare, .prepareBatch: .request(.read, name: "replica/prepare")
+        case .prepareBatch: .request(.read, name: "replica/prepare")
         case .forwardBatch: .request(.forward, name: "proposer/execute")
         case .grepOpen: .request(.grep, name: Self.searchSpanName)
         case .pull: .request(.pull, name: "replica/pull")
         case .sketch: .notice(name: "repair/sketch")
         case .offer: .notice(name: "repair/offer")
         case .fetch: .notice(name: "repair/fetch")
-        case .writeReply, .writeBatchReply: .reply(.write)
-        case .readReply, .readBatchReply, .versionBatchReply, .prepareRejected: .reply(.read)
+        case .writeBatchReply: .reply(.write)
+        case .readBatchReply: .reply(.read)
         case .forwardReply, .forwardBatchReply: .reply(.forward)
         case .grepBatch: .reply(.grep)
         case .pullReply: .reply(.pull)
@@ -54,8 +56,19 @@ extension PeerMessageKind {
     /// Whether the request IDs of a reply are in its items instead of its header.
     var isBatchReply: Bool {
         switch self {
-        case .writeBatchReply, .readBatchReply, .versionBatchReply, .forwardBatchReply: true
+        case .writeBatchReply, .readBatchReply, .forwardBatchReply: true
         default: false
+        }
+    }
+}
+
+extension FrameKind {
+    /// The name of the span of a request from a client that coordinates; nil for other frames.
+    var replicaMethod: String? {
+        switch self {
+        case .write, .writeBatch: "replica/write"
+        case .read, .readBatch, .versionBatch: "replica/read"
+        default: nil
         }
     }
 }

@@ -28,44 +28,33 @@ package enum Projection: Equatable {
     var isWorthSending: Bool {
         if case .reply(let command) = self { command.size <= Self.maxCommandSize } else { true }
     }
-}
 
-/// `projectedRead`: a read for which the replica may return a `Projection`. The header is encoded
-/// as a command without arguments.
-package struct ProjectedReadMessage: DecodablePeerMessage, WireValue, Equatable {
-    package static let kind = PeerMessageKind.projectedRead
-
-    let key: GrepvineKey
-    let projection: Projection
-
-    package init(_ projection: Projection, of key: GrepvineKey) {
-        self.projection = projection
-        self.key = key
+    /// Encodes the command's arguments. The header is a command without any.
+    func encoded() -> [UInt8] {
+        let command = if case .reply(let command) = self { command } else { AtomicCommand.noOp }
+        var bytes = ByteWriter(capacity: 64)
+        command.arguments.write(to: &bytes)
+        return bytes.bytes
     }
 
-    package var isValid: Bool {
-        guard case .reply(let command) = projection else { return true }
-        return !command.parts.contains(where: \.mayWrite)
-    }
-
-    package func write(to body: inout ByteWriter) {
-        let command =
-            if case .reply(let command) = projection { command } else { AtomicCommand.noOp }
-        command.arguments.write(to: &body)
-        key.write(to: &body)
-    }
-
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        let arguments = try body.read(ArgumentVector.self)
-        return try Self(
-            arguments.isEmpty ? .header : .reply(AtomicCommand(arguments)), of: body.read())
+    /// Returns nil for malformed bytes, and for a command that writes.
+    init?(decoding bytes: UnsafeRawBufferPointer) {
+        var rest = bytes.bytes
+        guard let arguments = try? rest.read(ArgumentVector.self), rest.isEmpty else { return nil }
+        guard !arguments.isEmpty else {
+            self = .header
+            return
+        }
+        let command = AtomicCommand(arguments)
+        guard !command.parts.contains(where: \.mayWrite) else { return nil }
+        self = .reply(command)
     }
 }
 
 extension Record {
     /// The content type of a record whose value is the length of the real one (8 bytes), and either
     /// its content type (1 byte) or an encoded response. No stored record has it.
-    private static let projectedType = GrepvineContentType.metadataRecord
+    fileprivate static let projectedType = GrepvineContentType.metadataRecord
 
     /// The length and type of a string whose bytes a reader does not need.
     typealias StringHeader = (length: Int, contentType: GrepvineContentType)
@@ -121,6 +110,17 @@ extension ReplicaReadReply {
 }
 
 extension RecordView {
+    /// Whether this record stands for a `Projection`.
+    @inline(__always)
+    var isProjection: Bool { contentType == Record.projectedType }
+
+    /// The length of the value, or of the one for which a `Projection` stands.
+    @inline(__always)
+    var fullValueLength: Int {
+        guard isProjection, valueLength >= 8 else { return valueLength }
+        return Int(min(value.word(at: 0), UInt64(Record.maxValueSize)))
+    }
+
     /// Whether this is a user's string that is worth a `Projection`.
     @inline(__always)
     var isLargeString: Bool { valueLength > Projection.maxPlainSize && contentType.isString }
@@ -135,7 +135,7 @@ extension RecordView {
         let header = StoredValue(omitting: valueLength, contentType, expiry: expiry)
         let bytes = access == .part ? value : UnsafeRawBufferPointer(start: nil, count: 0)
         return command.reply(
-            to: header, bytes.bytes, maxSize: ReadPath.maxFastPathValueSize,
+            to: header, bytes.bytes, maxSize: ReadPath.maxSmallValueSize,
             context.commandContext())
     }
 }
@@ -153,57 +153,52 @@ extension LocalReplica {
         return load(key, hash, context)
     }
 
-    /// Handles another node's projected read. Anything but a large value that can be evaluated at
-    /// once is answered as an ordinary read.
-    package func receive(
-        _ message: ProjectedReadMessage, _ envelope: MessageEnvelope, _ context: NodeContext
-    ) {
-        if let reply = reply(to: message, epoch: envelope.header.epoch, context) {
-            _ = context.send(ReadReplyMessage(reply), envelope.request, to: envelope.sender)
-            return
-        }
-        message.key.bytes.withUnsafeBytes {
-            receiveRead(of: $0, prepare: nil, wantsValue: true, envelope, context)
-        }
-    }
-
-    private func reply(
-        to message: ProjectedReadMessage, epoch: UInt64, _ context: NodeContext
-    ) -> ReplicaReadReply? {
-        let key = message.key
-        let partition = Partition(of: key)
-        guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition),
-            !promises.isLocked(store.hash(of: key))
-        else { return nil }
-        var reply = key.bytes.withUnsafeBytes { readReply($0, partition, context) }
-        if project(message.projection, ofString: key, into: &reply, context) { return reply }
-        guard reply.state == .value, case .reply(let command) = message.projection,
-            let record = evaluate(command, onCopyOf: key, context)
-        else { return nil }
-        reply.record = record
-        return reply
-    }
-
-    /// Adds the projection of a large string to this replica's reply, without a copy of the value.
-    /// Returns false if the reader needs the record itself.
-    func project(
-        _ projection: Projection, ofString key: GrepvineKey, into reply: inout ReplicaReadReply,
+    /// Returns a copy of a key's record for a read that this node coordinates, or the projection
+    /// of a large string.
+    func record(
+        of key: GrepvineKey, _ hash: KeyHash, _ status: ReplicaReadStatus,
+        as projection: Projection?,
         _ context: NodeContext
-    ) -> Bool {
-        let access = projection.stringAccess
-        guard reply.state == .value, access != .value else { return false }
-        let hash = store.hash(of: key)
-        guard let stored = key.bytes.withUnsafeBytes({ load($0, hash, for: access, context) }),
-            stored.isLargeString
-        else { return false }
-        if case .reply(let command) = projection {
-            guard let result = stored.reply(to: command, context) else { return false }
-            reply.record = Record(
-                projecting: result, of: key, stored.version, length: stored.valueLength)
-        } else {
-            reply.record = Record(headerOf: stored, key)
+    ) -> Record? {
+        if status.state == .value, let projection,
+            let projected = project(projection, ofString: key, hash, context)
+        {
+            return projected
         }
-        return true
+        return key.bytes.withUnsafeBytes { load($0, hash, context)?.record }
+    }
+
+    /// Returns the record that stands for a peer's projection of a live value; nil if the peer is
+    /// better served by the value.
+    ///
+    /// - Parameter stored: The key's record, whose value need not be loaded.
+    func project(
+        _ encoded: UnsafeRawBufferPointer, of stored: RecordView, _ hash: KeyHash,
+        _ context: NodeContext
+    ) -> Record? {
+        guard stored.valueLength > Projection.maxPlainSize || stored.contentType.isChunked,
+            let projection = Projection(decoding: encoded)
+        else { return nil }
+        let key = GrepvineKey(Array(stored.key))
+        if let record = project(projection, ofString: key, hash, context) { return record }
+        guard case .reply(let command) = projection else { return nil }
+        return evaluate(command, onCopyOf: key, context)
+    }
+
+    /// Returns the projection of a large string, without a copy of the value; nil if the reader
+    /// needs the record itself.
+    private func project(
+        _ projection: Projection, ofString key: GrepvineKey, _ hash: KeyHash, _ context: NodeContext
+    ) -> Record? {
+        let access = projection.stringAccess
+        guard access != .value,
+            let stored = key.bytes.withUnsafeBytes({ load($0, hash, for: access, context) }),
+            stored.isLargeString
+        else { return nil }
+        guard case .reply(let command) = projection else { return Record(headerOf: stored, key) }
+        return stored.reply(to: command, context).map {
+            Record(projecting: $0, of: key, stored.version, length: stored.valueLength)
+        }
     }
 
     /// Returns the record that stands for the reply to a command on a collection or a document; nil
@@ -223,7 +218,7 @@ extension LocalReplica {
         var commandContext = context.commandContext().on(key)
         commandContext.microseconds = context.nextMicroseconds()
         let result = command.apply(to: &value, of: key, commandContext, store)
-        guard chunks.isComplete, result.size <= ReadPath.maxFastPathValueSize,
+        guard chunks.isComplete, result.size <= ReadPath.maxSmallValueSize,
             result.size < record.value.count / 2 || record.contentType.isChunked
         else { return nil }
         return Record(projecting: result, of: key, record.version, length: record.value.count)

@@ -9,8 +9,8 @@ import Testing
 @testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
-@Suite("Batched reads and writes on the fast path")
-struct FastPathTests {
+@Suite("Quorum reads and writes")
+struct QuorumRequestTests {
     private let cluster = ThreeNodeCluster()
     private static let keys = (0..<30).map { "key\($0)" }
 
@@ -18,14 +18,14 @@ struct FastPathTests {
     func batched() {
         let (written, writes) = cluster.call(Self.keys.map { ["SET", $0, "value of \($0)"] })
         #expect(written == String(repeating: "+OK\r\n", count: 30))
-        #expect(writes[.writeBatch] == 2 && writes[.writeBatchReply] == 2 && writes[.write] == nil)
+        #expect(writes[.writeBatch] == 2 && writes[.writeBatchReply] == 2)
         for index in 0..<3 {
             #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: index) == "value of \($0)" })
         }
         let (read, reads) = cluster.call((Self.keys + ["none"]).map { ["GET", $0] })
         let values = Self.keys.map { "$\($0.count + 9)\r\nvalue of \($0)\r\n" }
         #expect(read == values.joined() + "$-1\r\n")
-        #expect(reads[.versionBatch] == 1 && reads[.versionBatchReply] == 1 && reads[.read] == nil)
+        #expect(reads[.versionBatch] == 1 && reads[.readBatchReply] == 1)
         #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
@@ -60,9 +60,8 @@ struct FastPathTests {
             $0 == "key3" ? "$-1\r\n" : "$\($0.count + 9)\r\nvalue of \($0)\r\n"
         }
         #expect(reply == values.joined() + "$-1\r\n")
-        #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1 && frames[.read] == nil)
-        #expect(
-            frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
+        #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1)
+        #expect(frames[.readBatchReply] == 2)
         #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
@@ -75,8 +74,8 @@ struct FastPathTests {
         #expect(early == "" && frames[.readBatchReply] == 1)
         cluster.delayed = nil
         _ = cluster.exchange()
-        let fastPathReplies = cluster.nodes[0].node.context.replies.fastPath.replies.count
-        #expect(fastPathReplies == 1 && cluster.client.proceed() == "$1\r\nv\r\n")
+        let connectionReplies = cluster.nodes[0].node.context.replies.connections.replies.count
+        #expect(connectionReplies == 1 && cluster.client.proceed() == "$1\r\nv\r\n")
     }
 
     /// Returns a cluster in which each partition has one of the given lists of owners, in turn.
@@ -100,7 +99,7 @@ struct FastPathTests {
         #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1)
     }
 
-    @Test("local keys behind remote ones in a pipeline avoid the general path")
+    @Test("local keys behind remote ones in a pipeline need no coordinator")
     func localBehindRemote() throws {
         let cluster = try Self.cluster(rows: [[0], [1]])
         let node = cluster.nodes[0].node
@@ -142,7 +141,7 @@ struct FastPathTests {
         #expect(finished == .distantFuture)
     }
 
-    @Test("a version mismatch between owners falls back to a per-key read (R2)", arguments: [1, 2])
+    @Test("a version mismatch between owners is repaired before the reply (R2)", arguments: [1, 2])
     func nonOwnerVersionMismatch(ahead: Int) {
         let cluster = ThreeNodeCluster(owners: 2)
         _ = cluster.call([["SET", "k", "old"], ["SET", "l", "same"]])
@@ -159,7 +158,7 @@ struct FastPathTests {
         }
         let (reply, frames) = cluster.call([["GET", "k"], ["GET", "l"]])
         #expect(reply == "$5\r\nnewer\r\n$4\r\nsame\r\n")
-        #expect(frames[.readBatch] == 1 && frames[.read, default: 0] > 0)
+        #expect(frames[.versionBatch] == 1 && frames[.writeBatch] == 1)
         #expect(
             cluster.value(of: "k", at: 3 - ahead) == "newer", "read repair updates the stale owner")
     }
@@ -182,19 +181,19 @@ struct FastPathTests {
         for index in 3 - owners..<3 { evict("k", from: cluster.nodes[index], ahead: 1 + index) }
         let (reply, frames) = cluster.call([["GET", "k"], ["GET", "l"]])
         #expect(reply == "$-1\r\n$1\r\nv\r\n")
-        #expect(frames[.read] == nil && frames[.readReply] == nil)
+        #expect(frames[.readBatchReply] == 4 - owners)
     }
 
-    @Test("the general path decides between a record and an eviction", arguments: [[0], [1, 2]])
+    @Test("a coordinator decides between a record and an eviction", arguments: [[0], [1, 2]])
     func partlyEvictedKey(evicting: [Int]) {
         let cluster = ThreeNodeCluster { $0.limits.eviction = .s3fifo }
         _ = cluster.call([["SET", "k", "v"]])
         for index in evicting { evict("k", from: cluster.nodes[index], ahead: 1) }
         let (reply, frames) = cluster.call([["GET", "k"]])
-        #expect(reply == "$-1\r\n" && frames[.read, default: 0] > 0)
+        #expect(reply == "$-1\r\n" && frames[.readBatchReply] == 1)
     }
 
-    @Test("a non-owner reads large values individually")
+    @Test("a non-owner reads large values among small ones")
     func nonOwnerLargeValues() {
         let cluster = ThreeNodeCluster(owners: 2)
         let long = String(repeating: "x", count: 100_000)
@@ -206,12 +205,40 @@ struct FastPathTests {
         #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
+    @Test("a slow write does not keep the memory of later ones")
+    func slowWrite() throws {
+        let cluster = ThreeNodeCluster { $0.limits.maxPendingOperations = 64 }
+        let test = cluster.nodes[0]
+        let slow = TestRedisClient(test, id: 10)
+        _ = slow.call("SET", "slow", "v")
+        let held = test.takeItems().writes
+        for _ in 0..<20 { _ = cluster.call(Self.keys.prefix(4).map { ["SET", $0, "v"] }) }
+        let size = try #require(held.first).record.encoded().count
+        #expect(test.node.writes.count == 1 && test.node.writes.bytes == size)
+        for write in held { test.answer(write: write.id, with: .accepted, from: write.peer) }
+        #expect(slow.proceed() == "+OK\r\n" && test.node.pendingWork == .zero)
+    }
+
+    @Test(
+        "every database and level shares frames",
+        arguments: ["SELECT 1", "CONSISTENCY ALL", "CONSISTENCY ONE"])
+    func sharedFrames(setup: String) {
+        _ = cluster.call([setup.split(separator: " ").map(String.init)])
+        _ = cluster.client.send(Self.keys.flatMap { TestRedisClient.command(["SET", $0, $0]) })
+        #expect(cluster.exchange() == [.writeBatch: 2, .writeBatchReply: 2])
+        #expect(!cluster.nodes[0].effects.contains { if case .reply = $0 { true } else { false } })
+        _ = cluster.client.proceed()
+        let values = Self.keys.map { "$\($0.count)\r\n\($0)\r\n" }.joined()
+        #expect(cluster.call(Self.keys.map { ["GET", $0] }).reply == values)
+        #expect(cluster.value(of: setup == "SELECT 1" ? "@db1/key7" : "key7", at: 2) == "key7")
+    }
+
     @Test("identical queued reads share one reply")
     func equalReads() {
         _ = cluster.call([["SET", "k", "v"]])
         let (reply, frames) = cluster.call(Array(repeating: ["GET", "k"], count: 50))
         #expect(reply == String(repeating: "$1\r\nv\r\n", count: 50))
-        #expect(frames[.versionBatch] == 1 && frames[.read] == 1)
+        #expect(frames[.versionBatch] == 2)
     }
 
     @Test("commands on one key keep their order (W2)")
@@ -234,7 +261,7 @@ struct FastPathTests {
         cluster.isolated = []
         cluster.advance(.milliseconds(600))
         let frames = cluster.exchange()
-        #expect(frames[.write] == 30, "each write is resent in its own frame")
+        #expect(frames[.writeBatch] == 1, "the writes are resent in one frame")
         #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: 2) == "new" })
         #expect(cluster.nodes[0].node.pendingWork.writes == 0)
     }
@@ -300,14 +327,14 @@ struct FastPathTests {
     }
 
     @Test(
-        "SET with a TTL uses the fast path and sets the expiry",
+        "SET with a TTL needs no coordinator and sets the expiry",
         arguments: ["SET k v EX 90", "set k v px 90000", "SETEX k 90 v"])
     func ttl(command: String) {
         _ = cluster.client.send(
             TestRedisClient.command(command.split(separator: " ").map(String.init)))
         _ = cluster.exchange()
-        let fastPathReplies = cluster.nodes[0].node.context.replies.fastPath.replies.count
-        #expect(fastPathReplies == 1 && cluster.client.proceed() == "+OK\r\n")
+        let connectionReplies = cluster.nodes[0].node.context.replies.connections.replies.count
+        #expect(connectionReplies == 1 && cluster.client.proceed() == "+OK\r\n")
         #expect(cluster.call([["PTTL", "k"], ["GET", "k"]]).reply == ":90000\r\n$1\r\nv\r\n")
     }
 

@@ -2,10 +2,10 @@ package import GrepvineDistCore
 package import GrepvineStorage
 import GrepvineTransport
 
-/// A buffer of replies to Redis reads and SET commands that completed on the fast path
+/// A buffer of the replies to Redis reads and SET commands whose owners have simply agreed
 /// (docs/design/replication.md). The runtime delivers them to the connections. These are most of a
 /// node's replies, so small records are stored contiguously, without an allocation per reply.
-package struct FastPathReplies: ~Copyable {
+package struct ConnectionReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok
         /// The key does not exist.

@@ -1,0 +1,183 @@
+/// The tally of one read, for a node or a client that coordinates it.
+///
+/// While the owners agree, it only sets a bit for each, and its caller keeps the value. At any
+/// other event it gets a `ReadCoordinator`, to which it replays those replies, and which decides
+/// from then on. An owner is named by its index in the list that `createCoordinator` will be given.
+package struct QuorumRead: Sendable {
+    /// The effect of counting a reply.
+    package enum Progress: Sendable {
+        case incomplete
+        /// The read has its result, which is `status`.
+        case agreed
+        /// The reply was not counted, and a coordinator must receive it.
+        case disputed
+    }
+
+    /// The most owners whose replies are counted without a coordinator.
+    package static let maxCountedOwners = UInt16.bitWidth
+
+    /// What the counted replies say.
+    package private(set) var status = ReplicaReadStatus.absent()
+    /// The range of the replies' stable points, if the last reply differs from the earlier ones.
+    private var otherStablePoints: (lowest: HybridTimestamp, highest: HybridTimestamp)?
+    /// The coordinator, once it exists. The array keeps that large value out of line.
+    private var storage: [ReadCoordinator]?
+    private var asked: UInt16 = 0
+    private var askedForValue: UInt16 = 0
+    private var replied: UInt16 = 0
+    /// The bit of the owner that has supplied the value.
+    private var supplier: UInt16 = 0
+    private let ownerCount: UInt8
+    private let needed: UInt8
+    package let level: GrepvineConsistency
+
+    /// Starts a read whose quorum is a majority, or any other number of all owners. The caller
+    /// must `ask` as many as are `missingReplies`, and one of them for the value (rule R1).
+    package init(ownerCount: Int, level: GrepvineConsistency) {
+        invariant(
+            (1...Self.maxCountedOwners).contains(ownerCount), "\(ownerCount) owners need more bits")
+        self.ownerCount = UInt8(ownerCount)
+        needed = UInt8(level.required(of: ownerCount))
+        self.level = level
+    }
+
+    /// Starts a read that has a minimum version, or whose quorum has a rule of its own.
+    package init(_ coordinator: ReadCoordinator) {
+        storage = [coordinator]
+        ownerCount = 0
+        needed = 0
+        level = coordinator.level
+    }
+
+    // MARK: Counting
+
+    private static func bit(_ index: Int) -> UInt16 { 1 &<< UInt16(truncatingIfNeeded: index) }
+
+    /// The number of replies that the counted read still needs.
+    package var missingReplies: Int { Int(needed) - replied.nonzeroBitCount }
+
+    /// Whether a counted reply has had the value, or has shown that there is none.
+    package var hasValue: Bool { supplier != 0 || replied != 0 && status.state != .value }
+
+    /// Records a request to an owner that the counted read has not asked yet.
+    package mutating func ask(_ index: Int, forValue: Bool) {
+        asked |= Self.bit(index)
+        if forValue { askedForValue |= Self.bit(index) }
+    }
+
+    package func wasAsked(_ index: Int) -> Bool { asked & Self.bit(index) != 0 }
+
+    package func wasAskedForValue(_ index: Int) -> Bool { askedForValue & Self.bit(index) != 0 }
+
+    package func awaitsReply(at index: Int) -> Bool { asked & ~replied & Self.bit(index) != 0 }
+
+    /// Counts a reply.
+    ///
+    /// - Parameter hasValue: Whether the caller has the record that belongs to the reply.
+    @inline(__always)
+    package mutating func count(_ reply: ReplicaReadStatus, hasValue: Bool, at index: Int)
+        -> Progress
+    {
+        // The owners' clocks decide an expiry together.
+        guard storage == nil, awaitsReply(at: index), !reply.isRecovering, reply.state != .expired
+        else { return .disputed }
+        let isLast = missingReplies == 1
+        if replied != 0,
+            reply.version != status.version || reply.state != status.state
+                || reply.stablePoint != status.stablePoint
+        {
+            return isLast ? agreeOnAbsence(with: reply, at: index) : .disputed
+        }
+        if reply.isStoredRecord, reply.version.clock.rawValue == 0 { return .disputed }
+        if reply.state == .value {
+            guard !isLast || hasValue || supplier != 0 else { return .disputed }
+            if hasValue, supplier == 0 { supplier = Self.bit(index) }
+        }
+        status = reply
+        replied |= Self.bit(index)
+        return isLast ? finish() : .incomplete
+    }
+
+    /// Counts the last reply if it differs only in how a replica came to lack the key. In a full
+    /// cache, most misses are of this kind (rule E1).
+    private mutating func agreeOnAbsence(with reply: ReplicaReadStatus, at index: Int) -> Progress {
+        guard !reply.isStoredRecord, !status.isStoredRecord else { return .disputed }
+        otherStablePoints = (
+            min(reply.stablePoint, status.stablePoint), max(reply.stablePoint, status.stablePoint)
+        )
+        if reply.version > status.version { status = reply }
+        replied |= Self.bit(index)
+        return finish()
+    }
+
+    @inline(__always)
+    private mutating func finish() -> Progress {
+        costlyInvariant(
+            level == .one || replied.nonzeroBitCount * 2 > ownerCount, rule: "R2",
+            "only \(replied.nonzeroBitCount) of \(ownerCount) owners hold what a read returns")
+        // The owners have agreed that the key is deleted (rule T4).
+        if status.state == .evicted, status.version.clock <= stablePoint { status = .absent() }
+        return .agreed
+    }
+
+    // MARK: The result
+
+    /// See `ReadCoordinator.stablePoint`.
+    package var stablePoint: HybridTimestamp {
+        storage?[0].stablePoint ?? otherStablePoints?.highest ?? status.stablePoint
+    }
+
+    /// See `ReadCoordinator.lowestStablePoint`.
+    package var lowestStablePoint: HybridTimestamp {
+        storage?[0].lowestStablePoint ?? otherStablePoints?.lowest ?? status.stablePoint
+    }
+
+    /// See `ReadCoordinator.mayBeStale`.
+    package var mayBeStale: Bool { storage?[0].mayBeStale ?? (level == .one && ownerCount > 1) }
+
+    /// Whether the read is still collecting replies and has a replica left to ask.
+    package var canHedge: Bool { storage?[0].canHedge ?? (asked.nonzeroBitCount < ownerCount) }
+
+    // MARK: Deciding
+
+    package var hasCoordinator: Bool { storage != nil }
+
+    /// The coordinator, which must exist.
+    package var coordinator: ReadCoordinator {
+        guard let storage else { invariantFailure("a read has no coordinator") }
+        return storage[0]
+    }
+
+    /// Changes the coordinator, which must exist.
+    package mutating func update<Result>(_ change: (inout ReadCoordinator) -> Result) -> Result {
+        guard var coordinators = storage.take() else {
+            invariantFailure("a read has no coordinator")
+        }
+        defer { storage = coordinators }
+        return change(&coordinators[0])
+    }
+
+    /// Creates the coordinator from what has been counted, unless it exists.
+    ///
+    /// - Parameters:
+    ///   - preferred: The owners in the order in which the coordinator is to ask them.
+    ///   - value: The record of the first reply that had one. Without it, it is fetched again.
+    @inline(never)
+    package mutating func createCoordinator(owners: [NodeID], preferred: [NodeID], value: Record?) {
+        guard storage == nil else { return }
+        invariant(
+            owners.count == ownerCount, rule: "M1",
+            "a read has counted \(ownerCount) owners, and now has \(owners.count)")
+        var coordinator = ReadCoordinator(owners: preferred, level: level)
+        for (position, owner) in preferred.enumerated() {
+            guard let index = owners.firstIndex(of: owner), wasAsked(index) else { continue }
+            _ = coordinator.makeRequest(position, wantsValue: wasAskedForValue(index))
+        }
+        for index in owners.indices where replied & Self.bit(index) != 0 {
+            let reply = ReplicaReadReply(status, record: supplier == Self.bit(index) ? value : nil)
+            let step = coordinator.receive(reply, from: owners[index])
+            invariant(step == .wait, "the counted replies have left a read incomplete")
+        }
+        storage = [coordinator]
+    }
+}
