@@ -33,7 +33,7 @@ extension AtomicCommand {
         let rules: PrefixRules
         /// The type that compiles paths. The JSON commands require it.
         let pathType: (any JSONLocator.Type)?
-        /// Runs the search of a job. Only a command that `isRetest` needs it.
+        /// Runs the search of a job. Only a retest needs it.
         package var tester: Retest.Tester?
 
         package init(
@@ -67,22 +67,14 @@ extension AtomicCommand {
         + streamCommands + consumerGroupCommands + geoCommands + hyperLogLogCommands + dumpCommands
         + JSONCommands.singleKey
 
-    static let hiddenCommands: [CommandDefinition] =
-        systemCommands + computeCommands + [
-            .hidden(batchName, traits: .editsInPlace, batchHandler),
-            .hidden(CollectionUpload.commandName, uploadHandler),
-            chunkRewrite, fieldRemoval, blockingAttempt, putBack,
-            elementRemoval, keyRetest, elementRetest,
-        ]
-
     /// Whether the command can modify the value. A write command may still turn out to change
     /// nothing.
-    package var mayWrite: Bool { definition?.isWrite ?? !isCollectionRead }
+    package var mayWrite: Bool { definition?.isWrite ?? (operation != .page) }
 
     /// Applies the command to the value and returns the reply. An error reply leaves the value
     /// unchanged. If the value's `ChunkCache` is incomplete afterwards, both must be discarded.
     package func apply(to value: inout StoredValue?, _ context: Context) -> CommandReply {
-        guard !isNoOp else {
+        guard operation != .fence else {
             return value.flatMap { arguments.isEmpty ? .bytes($0.bytes) : nil } ?? .null
         }
         guard let definition, definition.handler != nil else {
@@ -108,8 +100,11 @@ extension AtomicCommand {
 
     /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var isBatchable: Bool {
-        !isScript && !isNoOp && !isCollectionRead && !isCompute && id != Self.batchID
-            && !hasComplexPath
+        switch operation {
+        case .redis: !hasComplexPath
+        case .script, .fence, .page, .batch: false
+        default: !operation.isCompute
+        }
     }
 
     /// Whether this is a JSON command that may read its document many times, as a filter, a union
@@ -175,8 +170,8 @@ extension AtomicCommand {
                 return change == .delete || change == .expire ? .never : .possible
             }
             let traits = (attempted ?? definition)?.traits ?? []
-            if isNoOp || traits.contains(.removes) || !mayWrite { return .never }
-            return isScript || traits.contains(.mayRemove) ? .unknown : .possible
+            if operation == .fence || traits.contains(.removes) || !mayWrite { return .never }
+            return operation == .script || traits.contains(.mayRemove) ? .unknown : .possible
         }
         guard let first = parts.first else { return .never }
         let growth = first.growth

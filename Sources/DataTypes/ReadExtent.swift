@@ -47,7 +47,7 @@ package enum ReadExtent: Hashable, Sendable {
     ///   name matters.
     package init?(of command: AtomicCommand) {
         guard let definition = command.definition else {
-            guard command.isCollectionRead else { return nil }
+            guard command.operation == .page else { return nil }
             self = .page
             return
         }

@@ -29,7 +29,7 @@ struct CommandTests {
         arguments: [
             [], ["NOSUCH"], ["HSET", "k"], ["BLPOP", "k", "0"], ["KEYS", "*"], ["FLUSHALL"],
             ["SELECT", "1"], ["MULTI"], ["SUBSCRIBE", "news"], ["CONFIG", "GET", "*"],
-            ["XREAD", "BLOCK", "0", "STREAMS", "k", "$"], ["putback", "lpush", "x"],
+            ["XREAD", "BLOCK", "0", "STREAMS", "k", "$"], [" put back", "lpush", "x"],
             ["GET", [UInt8]([0xff] + "grepvine{0}s".utf8)], ["EVAL", "return 1", "5"],
         ] as [[any GrepvineBytesConvertible]])
     func refusals(_ command: [any GrepvineBytesConvertible]) async throws {

@@ -56,7 +56,7 @@ struct ExtremeValueTests {
         let context = Self.context.on(
             GrepvineKey([UInt8](repeating: 107, count: GrepvineKey.maxLength)))
         var value: StoredValue? = StoredValue(Array("m\t1\n".utf8), .sortedSet)
-        let words = [CollectionUpload.commandName, "appendByScore", "19", "2", "", "n\t2\n"]
+        let words = [KeyOperation.upload.rawValue, "appendByScore", "19", "2", "", "n\t2\n"]
         let reply = AtomicCommand(words.map { Array($0.utf8) }).apply(to: &value, context)
         #expect(reply == .error("ERR the key is too long for an upload in parts"))
         #expect(value?.contentType == GrepvineContentType.sortedSet)

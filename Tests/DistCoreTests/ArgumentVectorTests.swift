@@ -68,13 +68,25 @@ struct ArgumentVectorTests {
             if case .hasVersion(let version)? = batch.condition { version } else { nil }
         #expect(expected == version && batch.hasVersionCondition)
         #expect(!AtomicCommand(batching: [batch]).isBatch)
-        #expect(!AtomicCommand(AtomicCommand.batchName, "", "incr").isBatch)
+        #expect(!AtomicCommand(.batch, "", "incr").isBatch)
     }
+
+    @Test("each tag is decoded as its operation", arguments: KeyOperation.allCases)
+    func tags(_ operation: KeyOperation) throws {
+        let sent = AtomicCommand([operation.tag, []])
+        let command = AtomicCommand(try #require(Self.decoded(sent.arguments.wireBytes)))
+        #expect(command.operation == operation)
+    }
+
+    @Test(
+        "a Redis command is no operation", arguments: ["set", "expire", "EVALSHA", "fill", " no"])
+    func names(_ name: String) { #expect(AtomicCommand(name, "1").operation == .redis) }
 
     @Test("a fence keeps its limit")
     func fences() {
         let limit = GrepvineVersion(clock: HybridTimestamp(rawValue: 7), origin: 9)
         #expect(AtomicCommand.fence(below: limit).fenceLimit == limit)
-        #expect(AtomicCommand.fence().isNoOp && AtomicCommand.fence().fenceLimit == nil)
+        #expect(
+            AtomicCommand.fence().operation == .fence && AtomicCommand.fence().fenceLimit == nil)
     }
 }

@@ -39,15 +39,16 @@ struct InMemoryRecord {
         let reply: CommandReply
         if let step = LockStep(command) {
             reply = try apply(step, at: now)
-        } else if let step = ComputeCommand(command.arguments) {
+        } else if let step = ComputeCommand(command) {
             reply = apply(step, at: now)
         } else {
             reply = try applyRedis(command, at: now)
         }
         // These replace a tombstone or an equal value too, which voids running computations.
-        let rewrites = ["set", ComputeCommand.fillName, ComputeCommand.invalidateTagName]
-        if value != old || command.name == "del" || reply == .ok && rewrites.contains(command.name)
-        {
+        let rewrites =
+            command.name == "set" || command.operation == .fill
+            || command.operation == .invalidateTag
+        if value != old || command.name == "del" || reply == .ok && rewrites {
             version = ballot
         }
         expire(at: now)

@@ -104,10 +104,10 @@ final class InMemoryStore: @unchecked Sendable {
     private func run(_ command: AtomicCommand, on key: GrepvineKey, at now: GrepvineTime)
         throws(GrepvineError) -> Response
     {
-        let isLease = command.name == ComputeCommand.leaseName
+        let isLease = command.operation == .lease
         let space: Space = command.isLock ? .locks : isLease ? .leases : .keys
         var record = record(of: key, in: space, at: now)
-        let ballot = versions.nextBallot(at: now, isCompute: command.isCompute)
+        let ballot = versions.nextBallot(at: now, isCompute: command.operation.isCompute)
         let reply = try record.apply(command, as: ballot, at: now)
         if record.version == ballot { records[space, default: [:]][key] = record }
         return .atomic(reply, record.version)

@@ -194,8 +194,10 @@ extension PendingCall {
     /// Whether the call is exempt from `maxInFlight`. A peak of other calls must not make the client
     /// lose a lease, or keep one too long.
     var skipsQueue: Bool {
-        guard case .atomic(_, let command) = request, command.isCompute else { return isInternal }
-        switch (ComputeCommand(command.arguments), LockStep(command)) {
+        guard case .atomic(_, let command) = request, command.operation.isCompute else {
+            return isInternal
+        }
+        switch (ComputeCommand(command), LockStep(command)) {
         case (.renew?, _), (.release?, _), (_, .renew?), (_, .release?): return true
         default: return isInternal
         }

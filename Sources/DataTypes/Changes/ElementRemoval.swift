@@ -111,7 +111,7 @@ struct ElementRemoval {
         throws(CommandFailure) -> ChangeOutcome
     {
         let digests = Set(elements.compactMap(\.value))
-        let command = AtomicCommand([Array(Self.listRemoval.name.utf8), chunk] + Array(digests))
+        let command = AtomicCommand(.removeListElements, operands: [chunk] + Array(digests))
         let reply = try Self.listRemoval.apply(
             CommandArguments(command.arguments), to: &value, context)
         // The reply has the digest of each removed element.
@@ -134,8 +134,8 @@ struct ElementRemoval {
     }
 
     /// Like LREM, but for digests, and without reading the whole list.
-    static let listRemoval = CommandDefinition.hidden(
-        " lremove", traits: [.removes, .editsInPlace]
+    static let listRemoval = CommandDefinition.operation(
+        .removeListElements, traits: [.removes, .editsInPlace]
     ) { (value, arguments, context) throws(CommandFailure) in
         let digests = Set(arguments.copies(from: 2))
         var removed: [CommandReply] = []
@@ -155,13 +155,11 @@ extension AtomicCommand {
     /// Creates the command for one of the removals of a `DocumentSelection`. Its reply is a
     /// `ChangeOutcome`.
     package init(removing removal: [UInt8]) {
-        self.init([Array(Self.elementRemoval.name.utf8), removal])
+        self.init(.removeElements, operands: [removal])
     }
 
-    package var isElementRemoval: Bool { id == Self.elementRemoval.id }
-
-    static let elementRemoval = CommandDefinition.hidden(
-        " remove", traits: [.removes, .editsInPlace]
+    static let elementRemoval = CommandDefinition.operation(
+        .removeElements, traits: [.removes, .editsInPlace]
     ) { (value, arguments, context) throws(CommandFailure) in
         try ElementRemoval(decoding: arguments[1]).apply(to: &value, context).reply
     }

@@ -28,22 +28,18 @@ extension AtomicCommand {
     /// Creates a command that applies `action` to a key if it matches. Its reply is a
     /// `ChangeOutcome`.
     package init(retesting job: [UInt8], then action: AtomicCommand) {
-        self.init([Array(Self.keyRetest.name.utf8), job] + action.arguments.map { Array($0) })
+        self.init(.retestKey, operands: [job] + action.arguments.map { Array($0) })
     }
 
     /// Creates a command that removes those elements of a removal that match. Its reply is a
     /// `ChangeOutcome`.
     package init(retesting job: [UInt8], removal: [UInt8]) {
-        self.init([Array(Self.elementRetest.name.utf8), job, removal])
+        self.init(.retestElements, operands: [job, removal])
     }
 
-    /// Whether the command needs `Context.tester`.
-    package var isRetest: Bool { id == Self.keyRetestID || id == Self.elementRetestID }
-
-    private static let keyRetestID = CommandID(" retest")
-    private static let elementRetestID = CommandID(" retest elements")
-
-    static let keyRetest = CommandDefinition.hidden(" retest", traits: [.removes, .editsInPlace]) {
+    static let keyRetest = CommandDefinition.operation(
+        .retestKey, traits: [.removes, .editsInPlace]
+    ) {
         (value, arguments, context) throws(CommandFailure) in
         guard var type = value?.contentType, var bytes = value?.bytes else {
             return ChangeOutcome(isGone: true).reply
@@ -68,8 +64,8 @@ extension AtomicCommand {
         }
     }
 
-    static let elementRetest = CommandDefinition.hidden(
-        " retest elements", traits: [.removes, .editsInPlace]
+    static let elementRetest = CommandDefinition.operation(
+        .retestElements, traits: [.removes, .editsInPlace]
     ) { (value, arguments, context) throws(CommandFailure) in
         let removal = try ElementRemoval(decoding: arguments[2])
         // Only the value of a field and the score of a member can change.

@@ -14,8 +14,6 @@ package struct CollectionUpload: Sendable {
         case appendByScore, appendByName
     }
 
-    /// The command name. The leading space prevents a collision with Redis command names.
-    package static let commandName = " upload"
     /// The reply to a part if the collection is not as the previous part left it.
     package static let collectionChanged = CommandReply.status("collection changed")
     /// How long the key of an unfinished upload lives after the latest part.
@@ -53,10 +51,11 @@ package struct CollectionUpload: Sendable {
     package func command(forPart index: Int, after checkpoint: Int64) -> AtomicCommand {
         let expiry = index + 1 < parts.count ? "unfinished" : expiry.map { "\($0.milliseconds)" }
         let header = [
-            Self.commandName, parts[index].action.rawValue, "\(type.rawValue)", "\(checkpoint)",
+            parts[index].action.rawValue, "\(type.rawValue)", "\(checkpoint)",
             expiry ?? "",
         ]
-        return AtomicCommand(header.map { Array($0.utf8) } + [Array(parts[index].text)])
+        return AtomicCommand(
+            .upload, operands: header.map { Array($0.utf8) } + [Array(parts[index].text)])
     }
 
     private static func split(_ text: [UInt8], to size: Int) -> [ArraySlice<UInt8>] {

@@ -25,10 +25,10 @@ extension StoredValue {
 extension AtomicCommand {
     /// Returns a command that rewrites one of a collection's `chunksToRewrite`.
     package static func rewrite(ofChunk name: [UInt8]) -> AtomicCommand {
-        AtomicCommand([Array(chunkRewrite.name.utf8), name])
+        AtomicCommand(.rewriteChunk, operands: [name])
     }
 
-    static let chunkRewrite = CommandDefinition.hidden(" compact", traits: .removes) {
+    static let chunkRewrite = CommandDefinition.operation(.rewriteChunk, traits: .removes) {
         (value, arguments, context) throws(CommandFailure) in
         if let type = value?.contentType, type.isChunkedTable {
             var table = try TableValue(value, type.unchunked, context)

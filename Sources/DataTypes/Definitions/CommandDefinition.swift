@@ -180,14 +180,14 @@ package final class CommandDefinition: Sendable {
             reach: reach, subcommands: subcommands, handler: nil, transactionHandler: handler)
     }
 
-    /// Declares an atomic command that neither Redis clients nor scripts can run.
-    static func hidden(
-        _ name: String, write: Bool = true, traits: CommandTraits = [],
+    /// Declares one of Grepvine's own operations, which no name leads to.
+    static func operation(
+        _ operation: KeyOperation, write: Bool = true, traits: CommandTraits = [],
         _ handler: @escaping AtomicCommand.Handler
     ) -> CommandDefinition {
         CommandDefinition(
-            name, -2, "grepvine", "", keys: KeySpec((1, 1, 1)), write: write,
-            traits: traits.union(.hidden), access: nil, reach: nil, handler: handler,
+            operation.rawValue, -2, "grepvine", "", keys: KeySpec((1, 1, 1)), write: write,
+            traits: traits.union(.isOperation), access: nil, reach: nil, handler: handler,
             transactionHandler: nil)
     }
 
@@ -201,9 +201,7 @@ package final class CommandDefinition: Sendable {
     }
 
     /// Whether `TransactionContext.perform` accepts the command.
-    package var runsInTransaction: Bool {
-        (handler != nil || transactionHandler != nil) && !traits.contains(.hidden)
-    }
+    package var runsInTransaction: Bool { handler != nil || transactionHandler != nil }
 
     package var isScript: Bool { if case .script? = route { true } else { false } }
 
@@ -224,10 +222,7 @@ package final class CommandDefinition: Sendable {
     // MARK: - Lookup
 
     private static let table = Array(
-        [
-            AtomicCommand.commands, AtomicCommand.hiddenCommands, TransactionContext.commands,
-            shared, scripts,
-        ].joined())
+        [AtomicCommand.commands, TransactionContext.commands, shared, scripts].joined())
     private static let index = CommandIndex(table)
 
     /// Looks up a command of this module.
@@ -259,9 +254,4 @@ extension ArgumentVector {
     }
 
     package var keyPositions: [Int] { definition?.keys.all(in: count) { Array(self[$0]) } ?? [] }
-}
-
-extension AtomicCommand {
-    /// The declaration of the command; nil if its name is unknown.
-    package var definition: CommandDefinition? { arguments.definition }
 }

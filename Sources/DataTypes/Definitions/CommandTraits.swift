@@ -19,8 +19,8 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let auditedByNode = Self(rawValue: 1 << 5)
     /// The arguments may hold a secret, so MONITOR and SLOWLOG leave the command out.
     package static let skipMonitor = Self(rawValue: 1 << 6)
-    /// Neither Redis clients nor scripts can run the command.
-    package static let hidden = Self(rawValue: 1 << 7)
+    /// The definition is that of a `KeyOperation`, and not of a Redis command.
+    package static let isOperation = Self(rawValue: 1 << 7)
 
     // MARK: - Effects
 

@@ -84,11 +84,11 @@ extension AtomicCommand {
     /// Returns a command that removes the expired fields from the chunks of the named fields, or
     /// from all of a small hash. It never changes a live field.
     static func removalOfExpiredFields(near names: [[UInt8]]) -> AtomicCommand {
-        AtomicCommand([Array(fieldRemoval.name.utf8)] + names)
+        AtomicCommand(.removeExpiredFields, operands: names)
     }
 
     /// Replies with 1 if it has removed any field.
-    static let fieldRemoval = CommandDefinition.hidden(" expire", traits: .removes) {
+    static let fieldRemoval = CommandDefinition.operation(.removeExpiredFields, traits: .removes) {
         (value, arguments, context) throws(CommandFailure) in
         guard value?.contentType.unchunked == .hash else { return .flag(false) }
         var hash = try TableValue(taking: &value, .hash, context)

@@ -2,13 +2,12 @@ package import GrepvineDistCore
 
 /// The atomic commands of get-or-compute (docs/design/client.md).
 extension AtomicCommand {
-    static let computeCommands: [CommandDefinition] = [
-        .hidden(ComputeCommand.inspectName, write: false, computeHandler),
-        .hidden(ComputeCommand.fillName, computeHandler),
-        .hidden(ComputeCommand.leaseName, computeHandler),
-        .hidden(ComputeCommand.createTagName, computeHandler),
-        .hidden(ComputeCommand.invalidateTagName, traits: .removes, computeHandler),
-    ]
+    static let inspection = CommandDefinition.operation(.inspect, write: false, computeHandler)
+    static let fill = CommandDefinition.operation(.fill, computeHandler)
+    static let leaseStep = CommandDefinition.operation(.lease, computeHandler)
+    static let tagCreation = CommandDefinition.operation(.createTag, computeHandler)
+    static let tagInvalidation = CommandDefinition.operation(
+        .invalidateTag, traits: .removes, computeHandler)
 
     /// Whether the command, which gave this reply, has deleted its key or would have deleted it.
     package func isDelete(replying reply: CommandReply) -> Bool {
@@ -18,7 +17,7 @@ extension AtomicCommand {
 
     /// Whether the command, which gave this reply, must be written even if it changed no value.
     package func isFill(replying reply: CommandReply) -> Bool {
-        (id == ComputeCommand.fillID || id == ComputeCommand.invalidateTagID) && reply == .ok
+        (operation == .fill || operation == .invalidateTag) && reply == .ok
     }
 
     private static let computeHandler: Handler = {
@@ -27,9 +26,9 @@ extension AtomicCommand {
         if context.isSystemRecord, let step = LockStep(whole) {
             return try LockRecord.apply(step, name: whole.lockName, to: &value, at: context.now)
         }
-        guard let command = ComputeCommand(arguments.all),
-            context.isSystemRecord == (arguments.name == ComputeCommand.leaseName),
-            TagKey.contains(context.key) == (command == .createTag || command == .invalidateTag)
+        guard let command = ComputeCommand(whole),
+            context.isSystemRecord == (whole.operation == .lease),
+            TagKey.contains(context.key) == whole.operation.isForTag
         else { throw .syntax }
         func record(_ text: String, _ ttl: Duration) -> StoredValue {
             StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)

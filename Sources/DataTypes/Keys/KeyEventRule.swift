@@ -28,7 +28,7 @@ extension CommandDefinition {
     var eventRule: KeyEventRule {
         if let rule = Self.eventRules[name] { return rule }
         // The commands inside a batch or an attempt have their own events.
-        if traits.contains(.hidden) { return .always([]) }
+        if traits.contains(.isOperation) { return .always([]) }
         return group == "json" ? .ifChanged(name) : .ifEffective(name)
     }
 
@@ -58,10 +58,10 @@ extension CommandDefinition {
         (["zincrby"], .addScore(alwaysIncrements: true)),
         (["xadd"], .addEntry),
         (["xack", "xclaim", "xautoclaim"], .always([])),
-        ([AtomicCommand.fieldRemoval.name], .ifEffective("hexpired")),
-        ([ElementRemoval.listRemoval.name], .ifEffective("lrem")),
-        ([CollectionUpload.commandName], .always(["restore"])),
-        ([ComputeCommand.fillName], .fill),
+        ([KeyOperation.removeExpiredFields.rawValue], .ifEffective("hexpired")),
+        ([KeyOperation.removeListElements.rawValue], .ifEffective("lrem")),
+        ([KeyOperation.upload.rawValue], .always(["restore"])),
+        ([KeyOperation.fill.rawValue], .fill),
     ])
 }
 

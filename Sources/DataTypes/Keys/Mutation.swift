@@ -19,14 +19,6 @@ package struct Mutation {
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 
-    // No command table has these names, so neither a script nor a batch can run them.
-    fileprivate static let setName = ".set"
-    fileprivate static let deleteName = ".delete"
-    fileprivate static let expireName = ".expire"
-    fileprivate static let ids = (
-        set: CommandID(setName), delete: CommandID(deleteName), expire: CommandID(expireName)
-    )
-
     package let change: Change
     package let expiration: GrepvineExpiration
     package let level: GrepvineConsistency
@@ -60,7 +52,7 @@ package struct Mutation {
 }
 
 extension AtomicCommand {
-    /// Encodes a mutation as a name, a header and the value. The header has one byte each for the
+    /// Encodes a mutation as its tag, a header and the value. The header has one byte each for the
     /// level (1 for ALL), the content type and the kind of expiration, and 8 for its milliseconds.
     package init(_ mutation: Mutation) {
         let isUsual = mutation.level != .all && mutation.expiration == .never
@@ -71,11 +63,11 @@ extension AtomicCommand {
     private static let delete = Self(encoding: Mutation(.delete, level: .quorum))
 
     private init(encoding mutation: Mutation) {
-        let (name, value, type): (String, ArraySlice<UInt8>, GrepvineContentType) =
+        let (operation, value, type): (KeyOperation, ArraySlice<UInt8>, GrepvineContentType) =
             switch mutation.change {
-            case .set(let value, let type): (Mutation.setName, value, type)
-            case .delete: (Mutation.deleteName, [], .bytes)
-            case .expire: (Mutation.expireName, [], .bytes)
+            case .set(let value, let type): (.set, value, type)
+            case .delete: (.delete, [], .bytes)
+            case .expire: (.expire, [], .bytes)
             }
         let (kind, milliseconds): (UInt8, Int64) =
             switch mutation.expiration {
@@ -89,8 +81,9 @@ extension AtomicCommand {
         header.write(type.rawValue)
         header.write(kind)
         header.write(UInt64(bitPattern: milliseconds))
-        var buffer = CommandBuffer(count: 3, size: name.utf8.count + 11 + value.count)
-        buffer.append(ArraySlice(name.utf8))
+        let tag = operation.tag
+        var buffer = CommandBuffer(count: 3, size: tag.count + 11 + value.count)
+        buffer.append(tag[...])
         buffer.append(header.bytes[...])
         buffer.append(value)
         self.init(buffer.last)
@@ -98,15 +91,14 @@ extension AtomicCommand {
 
     /// The mutation that this command encodes, if any.
     package var mutation: Mutation? {
-        let ids = Mutation.ids
-        guard id == ids.set || id == ids.delete || id == ids.expire, arguments.count == 3,
-            arguments[1].count == 11
-        else { return nil }
+        guard operation.isMutation, arguments.count == 3, arguments[1].count == 11 else {
+            return nil
+        }
         let header = arguments[1]
         let start = header.startIndex
         let type = GrepvineContentType(rawValue: header[start + 1])
         let change: Mutation.Change =
-            id == ids.set ? .set(arguments[2], type) : id == ids.delete ? .delete : .expire
+            operation == .set ? .set(arguments[2], type) : operation == .delete ? .delete : .expire
         let milliseconds = header.suffix(8).reversed().reduce(Int64(0)) { $0 << 8 | Int64($1) }
         let expiration: GrepvineExpiration =
             switch header[start + 2] {

@@ -3,34 +3,24 @@ package import GrepvineDistCore
 /// The atomic commands that read and write a system record (docs/design/jobs.md). They fail on any
 /// other key, so a client or a script cannot hide a value with them.
 extension AtomicCommand {
-    static let systemReadName = "system.read"
-    static let systemWriteName = "system.write"
-    /// The name of a write that a full replica accepts from its reserve.
-    static let reservedSystemWriteName = "system.reserved"
-
     /// Creates the command for a request. The arguments of a write are the expected version and the
     /// lifetime in milliseconds, each empty for none, and the value unless it is a delete.
     package init(_ request: SystemRecordRequest) {
         guard case .write(_, let value, let version, let ttl, let usesReserve) = request else {
-            self.init(Self.systemReadName)
+            self.init(.readSystemRecord, operands: [])
             return
         }
-        let words = [
-            usesReserve || value == nil ? Self.reservedSystemWriteName : Self.systemWriteName,
-            version?.description ?? "", ttl.map { "\($0.wholeMilliseconds)" } ?? "",
-        ]
-        self.init(words.map { Array($0.utf8) } + (value.map { [$0] } ?? []))
+        let words = [version?.description ?? "", ttl.map { "\($0.wholeMilliseconds)" } ?? ""]
+        self.init(
+            usesReserve || value == nil ? .writeReservedSystemRecord : .writeSystemRecord,
+            operands: words.map { Array($0.utf8) } + (value.map { [$0] } ?? []))
     }
 
-    package var isForSystemRecord: Bool {
-        Self.systemCommands.contains { $0.id == id }
-    }
-
-    static let systemCommands: [CommandDefinition] = [
-        .hidden(systemReadName, write: false, systemReadHandler),
-        .hidden(systemWriteName, systemWriteHandler),
-        .hidden(reservedSystemWriteName, traits: .removes, systemWriteHandler),
-    ]
+    static let systemRead = CommandDefinition.operation(
+        .readSystemRecord, write: false, systemReadHandler)
+    static let systemWrite = CommandDefinition.operation(.writeSystemRecord, systemWriteHandler)
+    static let reservedSystemWrite = CommandDefinition.operation(
+        .writeReservedSystemRecord, traits: .removes, systemWriteHandler)
 
     /// Replies with the value and its expiry time (0 for none), or null.
     private static let systemReadHandler: Handler = { (value, _, context) throws(CommandFailure) in

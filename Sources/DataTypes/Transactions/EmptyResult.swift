@@ -39,22 +39,17 @@ package struct EmptyResult {
 
 /// Blocking commands as atomic commands (docs/design/atomic-commands.md).
 extension AtomicCommand {
-    private static let attemptName = "attempt"
-    private static let putBackName = "putback"
-
     /// Creates one run of a blocking command that names a single key. It never waits.
     package init(attempting command: ArgumentVector) {
-        self.init(ArgumentVector([Array(Self.attemptName.utf8)], followedBy: command[...]))
+        self.init(ArgumentVector([KeyOperation.attempt.tag], followedBy: command[...]))
     }
 
     /// The blocking command of an attempt; nil for any other command.
     var attempted: CommandDefinition? {
-        id == Self.blockingAttempt.id && arguments.count > 1 ? .named(CommandID(arguments[1])) : nil
+        operation == .attempt && arguments.count > 1 ? .named(CommandID(arguments[1])) : nil
     }
 
-    static let blockingAttempt = CommandDefinition.hidden(
-        attemptName, traits: .editsInPlace
-    ) {
+    static let blockingAttempt = CommandDefinition.operation(.attempt, traits: .editsInPlace) {
         (value, arguments, context) throws(CommandFailure) in
         guard arguments.count > 1 else { throw .wrongArity }
         let command = ArgumentVector([], followedBy: arguments.rest(1))
@@ -70,9 +65,7 @@ extension AtomicCommand {
 
     /// Runs the push that follows its name. It restores what has just been removed, so a full node
     /// accepts it.
-    static let putBack = CommandDefinition.hidden(
-        putBackName, traits: [.removes, .editsInPlace]
-    ) {
+    static let putBack = CommandDefinition.operation(.putBack, traits: [.removes, .editsInPlace]) {
         (value, arguments, context) throws(CommandFailure) in
         var transaction = TransactionContext(sharing: value, context)
         let head = [try arguments.copy(1), context.key]
@@ -99,7 +92,7 @@ extension AtomicCommand {
         let isLeft = definition.name == "blpop" || side.map { $0 | 0x20 } == Array("left".utf8)
         let push = definition.group == "sortedset" ? ["zadd", "nx"] : [isLeft ? "lpush" : "rpush"]
         return (
-            GrepvineKey(key), AtomicCommand(([putBackName] + push).map { Array($0.utf8) } + taken)
+            GrepvineKey(key), AtomicCommand(.putBack, operands: push.map { Array($0.utf8) } + taken)
         )
     }
 }

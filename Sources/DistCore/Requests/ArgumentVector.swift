@@ -59,6 +59,9 @@ package struct ArgumentVector: RandomAccessCollection, Sendable {
     /// The name in lower case, for messages. Comparisons use `id`.
     package var name: String { String(decoding: first ?? [], as: UTF8.self).lowercasedKeyword }
 
+    /// The first byte of the name.
+    var firstByte: UInt8? { id == CommandID() ? nil : storage[offset(0)] }
+
     /// Returns a view without the first argument after the name, which is usually the key.
     package func droppingKey() -> ArgumentVector {
         guard shownCount > 1 else { return self }

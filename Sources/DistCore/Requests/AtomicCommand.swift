@@ -2,16 +2,30 @@
 /// value and a reply. The owners agree on each command by Paxos, so no write can intervene between
 /// its read and its write (rule C1).
 ///
-/// It is represented as a Redis command without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
+/// A Redis command is represented without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
 package struct AtomicCommand: Hashable, Sendable {
-    /// The command name, followed by its arguments.
+    /// The name of the Redis command or the tag of the operation, followed by its arguments.
     package let arguments: ArgumentVector
-    /// Whether the command is a well-formed batch (`init(batching:if:)`).
-    package let isBatch: Bool
+    package let operation: KeyOperation
 
+    /// Decodes a command. A malformed batch or script is an unknown Redis command.
     package init(_ arguments: ArgumentVector) {
         self.arguments = arguments
-        isBatch = arguments.id == Self.batchID && Self.holdsParts(arguments)
+        operation =
+            switch KeyOperation(of: arguments) {
+            case .batch where !Self.holdsParts(arguments): .redis
+            case .script where arguments.count < 2: .redis
+            case let operation: operation
+            }
+    }
+
+    package init(_ operation: KeyOperation, operands: [[UInt8]]) {
+        invariant(operation != .redis, "a Redis command has a name of its own")
+        self.init([operation.tag] + operands)
+    }
+
+    package init(_ operation: KeyOperation, _ first: String, _ others: String...) {
+        self.init(operation, operands: ([first] + others).map { Array($0.utf8) })
     }
 
     package init(_ arguments: [[UInt8]]) { self.init(ArgumentVector(arguments)) }
@@ -24,32 +38,25 @@ package struct AtomicCommand: Hashable, Sendable {
 
     /// A `noOp` that replies with null, and writes only if the key's version is below a limit.
     package static func fence(below limit: GrepvineVersion? = nil) -> AtomicCommand {
-        AtomicCommand([[], limit?.wireBytes ?? []])
+        AtomicCommand(.fence, operands: [limit?.wireBytes ?? []])
     }
 
-    package var isNoOp: Bool { id == CommandID() }
-
     /// The limit of a `fence`, if it has one.
-    package var fenceLimit: GrepvineVersion? { isNoOp ? arguments.last.flatMap(Self.version) : nil }
+    package var fenceLimit: GrepvineVersion? {
+        operation == .fence ? arguments.last.flatMap(Self.version) : nil
+    }
 
     private static func version(_ bytes: ArraySlice<UInt8>) -> GrepvineVersion? {
         // The span does not outlive the call.
         unsafe bytes.withUnsafeBytes { unsafe GrepvineVersion(wireBytes: $0.bytes) }
     }
 
-    /// The tags of a batch and of a script, which take the place of a command name.
-    package static let batchName = " batch"
-    package static let scriptName = "eval"
-    package static let batchID = CommandID(batchName)
-    private static let scriptID = CommandID(scriptName)
-
     package var id: CommandID { arguments.id }
 
     /// The name in lower case; empty for `noOp`.
     package var name: String { arguments.name }
 
-    /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
-    package var isScript: Bool { arguments.count > 1 && id == Self.scriptID }
+    package var isBatch: Bool { operation == .batch }
 
     /// The total size of the name and arguments in bytes.
     package var size: Int { arguments.size }
@@ -99,7 +106,7 @@ extension AtomicCommand {
         self.init(buffer.last)
     }
 
-    private static let batchTag = ArraySlice(batchName.utf8)
+    private static let batchTag = KeyOperation.batch.tag[...]
 
     /// Returns whether the arguments after the condition are commands other than batches.
     private static func holdsParts(_ arguments: ArgumentVector) -> Bool {
@@ -107,7 +114,7 @@ extension AtomicCommand {
             && (2..<arguments.count).allSatisfy {
                 guard arguments.holdsCommand(at: $0) else { return false }
                 let part = arguments.command(at: $0)
-                return !part.isEmpty && part.id != batchID
+                return !part.isEmpty && KeyOperation(of: part) != .batch
             }
     }
 

@@ -26,10 +26,6 @@ package struct CollectionPageRequest: Hashable, Sendable {
     /// The page size limit in bytes. A page exceeds it only if a single chunk does.
     package let maxBytes: Int
 
-    /// The command name. The leading space prevents a collision with Redis command names.
-    private static var name: String { " reassemble" }
-    fileprivate static let id = CommandID(name)
-
     package init(root: Root?, cursor: Int, maxBytes: Int) {
         self.root = root
         self.cursor = cursor
@@ -39,7 +35,7 @@ package struct CollectionPageRequest: Hashable, Sendable {
     /// Parses an atomic command. Returns nil for any other command, and for invalid arguments.
     package init?(_ command: AtomicCommand) {
         let arguments = command.arguments
-        guard command.isCollectionRead, arguments.count == 3 || arguments.count == 5,
+        guard command.operation == .page, arguments.count == 3 || arguments.count == 5,
             let cursor = Self.number(arguments[1]), let maxBytes = Self.number(arguments[2])
         else { return nil }
         var root: Root?
@@ -53,14 +49,10 @@ package struct CollectionPageRequest: Hashable, Sendable {
     package var command: AtomicCommand {
         let rootArguments = root.map { [[$0.contentType.rawValue], $0.bytes] } ?? []
         return AtomicCommand(
-            [Self.name, "\(cursor)", "\(maxBytes)"].map { Array($0.utf8) } + rootArguments)
+            .page, operands: ["\(cursor)", "\(maxBytes)"].map { Array($0.utf8) } + rootArguments)
     }
 
     private static func number(_ digits: ArraySlice<UInt8>) -> Int? {
         UInt32(String(decoding: digits, as: UTF8.self)).map { Int($0) }
     }
-}
-
-extension AtomicCommand {
-    package var isCollectionRead: Bool { id == CollectionPageRequest.id }
 }

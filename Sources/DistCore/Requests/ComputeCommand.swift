@@ -68,41 +68,30 @@ package enum ComputeCommand: Hashable, Sendable {
     /// The age at which a computation replaces its placeholder. Under memory pressure, a tombstone
     /// can be purged after two seconds.
     package static let maxPlaceholderAge = Duration.seconds(1)
-
-    /// The command names. The leading space keeps them distinct from Redis commands.
-    package static let inspectName = " inspect"
-    package static let fillName = " fill"
-    package static let leaseName = " lease"
-    package static let createTagName = " tag"
-    package static let invalidateTagName = " untag"
-
-    static let inspectID = CommandID(inspectName)
-    package static let fillID = CommandID(fillName)
-    static let leaseID = CommandID(leaseName)
-    fileprivate static let createTagID = CommandID(createTagName)
-    package static let invalidateTagID = CommandID(invalidateTagName)
 }
 
 extension ComputeCommand {
     /// Decodes a command. Returns nil for any other command, and for invalid arguments.
-    package init?(_ arguments: ArgumentVector) {
+    package init?(_ command: AtomicCommand) {
+        guard command.operation.isCompute else { return nil }
+        let arguments = command.arguments
         let words = arguments.prefix(6).map { String(decoding: $0.prefix(64), as: UTF8.self) }
-        switch (words.first, arguments.count) {
-        case (Self.inspectName, 1): self = .inspect
-        case (Self.createTagName, 1): self = .createTag
-        case (Self.invalidateTagName, 1): self = .invalidateTag
-        case (Self.fillName, 1): self = .placeholder
-        case (Self.fillName, 2) where words[1] == "shared": self = .sharedPlaceholder
-        case (Self.fillName, 2), (Self.fillName, 7):
+        switch (command.operation, arguments.count) {
+        case (.inspect, 1): self = .inspect
+        case (.createTag, 1): self = .createTag
+        case (.invalidateTag, 1): self = .invalidateTag
+        case (.fill, 1): self = .placeholder
+        case (.fill, 2) where words[1] == "shared": self = .sharedPlaceholder
+        case (.fill, 2), (.fill, 7):
             let value = arguments.count == 7 ? Self.value(Array(arguments[6]), words) : nil
             guard let version = GrepvineVersion(words[1]), value != nil || arguments.count == 2
             else {
                 return nil
             }
             self = .fill(ifVersion: version, value)
-        case (Self.leaseName, 5):
-            guard let command = Self.leaseCommand(words) else { return nil }
-            self = command
+        case (.lease, 5):
+            guard let step = Self.leaseCommand(words) else { return nil }
+            self = step
         default: return nil
         }
     }
@@ -140,10 +129,10 @@ extension ComputeCommand {
 extension AtomicCommand {
     package init(_ command: ComputeCommand) {
         switch command {
-        case .inspect: self.init(ComputeCommand.inspectName)
-        case .placeholder: self.init(ComputeCommand.fillName)
-        case .sharedPlaceholder: self.init(ComputeCommand.fillName, "shared")
-        case .fill(let version, nil): self.init(ComputeCommand.fillName, "\(version)")
+        case .inspect: self.init(.inspect, operands: [])
+        case .placeholder: self.init(.fill, operands: [])
+        case .sharedPlaceholder: self.init(.fill, "shared")
+        case .fill(let version, nil): self.init(.fill, "\(version)")
         case .fill(let version, let value?):
             let expiry =
                 switch value.expiration {
@@ -151,15 +140,16 @@ extension AtomicCommand {
                 case .after(let ttl): ["after", "\(ttl.wholeMilliseconds)"]
                 case .at(let time): ["at", "\(time.milliseconds)"]
                 }
-            let words = [ComputeCommand.fillName, "\(version)", "\(value.contentType.rawValue)"]
-            self.init((words + expiry + ["\(value.stamp)"]).map { Array($0.utf8) } + [value.bytes])
+            let words =
+                ["\(version)", "\(value.contentType.rawValue)"] + expiry + ["\(value.stamp)"]
+            self.init(.fill, operands: words.map { Array($0.utf8) } + [value.bytes])
         case .acquire(let holder, let ttl, let placeholder):
             self.init(lease: "acquire", holder, ttl, placeholder)
         case .renew(let holder, let ttl): self.init(lease: "renew", holder, ttl, nil)
         case .release(let holder, let result):
             self.init(lease: "release", holder, result?.ttl ?? .zero, result?.placeholder)
-        case .createTag: self.init(ComputeCommand.createTagName)
-        case .invalidateTag: self.init(ComputeCommand.invalidateTagName)
+        case .createTag: self.init(.createTag, operands: [])
+        case .invalidateTag: self.init(.invalidateTag, operands: [])
         }
     }
 
@@ -167,18 +157,7 @@ extension AtomicCommand {
         lease action: String, _ holder: UInt64, _ ttl: Duration, _ placeholder: GrepvineVersion?
     ) {
         self.init(
-            ComputeCommand.leaseName, action, "\(holder)", "\(ttl.wholeMilliseconds)",
+            .lease, action, "\(holder)", "\(ttl.wholeMilliseconds)",
             placeholder?.description ?? "")
-    }
-
-    /// Whether this has the name of a `ComputeCommand` or a `LockStep`.
-    package var isCompute: Bool {
-        id == ComputeCommand.inspectID || id == ComputeCommand.fillID
-            || id == ComputeCommand.leaseID || isForTag
-    }
-
-    /// Whether this has the name of `createTag` or `invalidateTag`.
-    package var isForTag: Bool {
-        id == ComputeCommand.createTagID || id == ComputeCommand.invalidateTagID
     }
 }

@@ -69,7 +69,7 @@ package enum LockStep: Hashable, Sendable {
 extension AtomicCommand {
     /// - Parameter name: The lock's name, which the coordinating node adds for the record.
     package init(lock step: LockStep, name: GrepvineKey? = nil) {
-        var words: [String]
+        let words: [String]
         var marker = LockStep.marker
         switch step {
         case .acquire(let holder, let ttl, let client, let sentAt):
@@ -84,15 +84,14 @@ extension AtomicCommand {
         case .revoke(let holder, let isForced):
             words = [isForced ? "force" : "break", "\(holder)", "0", ""]
         }
-        words.insert(ComputeCommand.leaseName, at: 0)
         var arguments = words.map { Array($0.utf8) }
         arguments.append(marker)
         if let name { arguments.append(Array(name.bytes.prefix(LockStep.maxTextLength))) }
-        self.init(arguments)
+        self.init(.lease, operands: arguments)
     }
 
-    /// Whether this has the name and the number of arguments of a `LockStep`.
-    package var isLock: Bool { id == ComputeCommand.leaseID && (6...7).contains(arguments.count) }
+    /// Whether this has the operation and the number of arguments of a `LockStep`.
+    package var isLock: Bool { operation == .lease && (6...7).contains(arguments.count) }
 
     /// The name that the coordinating node has added to a `LockStep`.
     package var lockName: [UInt8] { arguments.count == 7 ? Array(arguments[6]) : [] }

@@ -101,7 +101,7 @@ package enum Request: Hashable, Sendable {
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command):
-            command.isCollectionRead || command.id == ComputeCommand.inspectID
+            command.operation == .page || command.operation == .inspect
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
             .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck, .trackedGet,
             .invalidations, .changes, .changesNext, .changesCancel, .statistics, .prefixRule,
@@ -115,7 +115,7 @@ package enum Request: Hashable, Sendable {
     package var isRepeatable: Bool {
         switch self {
         case .job(let request): request.isRepeatable
-        case .atomic(_, let command) where command.isCompute: true
+        case .atomic(_, let command) where command.operation.isCompute: true
         default: isReadOnly
         }
     }

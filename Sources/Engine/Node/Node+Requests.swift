@@ -122,17 +122,17 @@ extension Node {
         case .expire(let key, let expiration, let level):
             guard validate(key, id), context.requireClusterTime(id) else { return }
             write(.expire, expiration, to: key, level, nil, id, until: end)
-        case .atomic(_, let command) where command.mutation != nil:
+        case .atomic(_, let command) where command.operation.isMutation:
             let cause = "'\(command.name)' is not a single-key command"
             context.reply(
                 .failure(GrepvineError(.badRequest, cause: cause, outcome: .notApplied)), to: id)
         case .atomic(let key, let command):
-            guard validate(key, allowingTag: command.isForTag, id) else { return }
+            guard validate(key, allowingTag: command.operation.isForTag, id) else { return }
             if let reply = replica.localReply(to: command, on: key, context) {
                 return context.reply(.atomic(reply, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
-            if command.isCompute {
+            if command.operation.isCompute {
                 return atomicCommands.start(
                     compute: command, on: key, id, until: end, context, replica)
             }
@@ -297,7 +297,7 @@ extension Node {
     package func expectedReplyBytes(to request: Request) -> Int? {
         switch request {
         case .set, .ingest, .commands: 0
-        case .atomic(_, let command) where command.isCollectionRead:
+        case .atomic(_, let command) where command.operation == .page:
             CollectionPageRequest.maxPageSize
         case .atomic(let key, _): key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .get(let key, _, _, _), .delete(let key, _, _, _), .expire(let key, _, _),

@@ -100,29 +100,28 @@ extension AtomicCommand {
     /// Returns the operation of a command that the Swift client or the command line sends, and nil
     /// for any other: a script or a transaction could reach further keys.
     fileprivate func operation(on key: GrepvineKey) -> Operation? {
-        if isCollectionRead { return Operation(.get, key, .read) }
-        if isElementRemoval { return Operation(.delete, key, .readWrite) }
-        if let definition, definition.traits.contains(.clientRequest) {
+        switch self.operation {
+        case .redis:
+            guard let definition, definition.traits.contains(.clientRequest) else { return nil }
             return Operation(definition.access.rule, key, definition.isWrite ? .readWrite : .read)
-        }
-        if LockStep(self)?.isAdministrative == true { return nil }
-        switch name {
-        case ComputeCommand.inspectName: return Operation(.get, key, .read)
-        case ComputeCommand.fillName, ComputeCommand.leaseName:
-            return Operation(.set, key, .readWrite)
-        case ComputeCommand.createTagName, ComputeCommand.invalidateTagName:
+        case .page, .inspect: return Operation(.get, key, .read)
+        case .removeElements: return Operation(.delete, key, .readWrite)
+        case .lease where LockStep(self)?.isAdministrative == true: return nil
+        case .fill, .lease: return Operation(.set, key, .readWrite)
+        case .createTag, .invalidateTag:
             return Operation(.set, TagKey.authorizedName(of: key), .readWrite)
-        case CollectionUpload.commandName:
-            return Operation(CommandDefinition.rule(of: "restore"), key, .write)
-        case Self.batchName where isIncrementWithExpiry:
-            return AtomicCommand("incrby").operation(on: key)
-        case Self.batchName:
+        case .upload: return Operation(CommandDefinition.rule(of: "restore"), key, .write)
+        case .batch where isIncrementWithExpiry: return AtomicCommand("incrby").operation(on: key)
+        case .batch:
             // A conditional write has a condition and one command.
-            guard isBatch, parts.count == 1, let write = parts[0].definition,
+            guard parts.count == 1, let write = parts[0].definition,
                 write.traits.contains(.conditionalRequest)
             else { return nil }
             return Operation(write.access.rule, key, .readWrite)
-        default: return nil
+        case .script, .fence, .set, .delete, .expire, .rewriteChunk, .removeExpiredFields, .attempt,
+            .putBack, .removeListElements, .retestKey, .retestElements, .readSystemRecord,
+            .writeSystemRecord, .writeReservedSystemRecord:
+            return nil
         }
     }
 }

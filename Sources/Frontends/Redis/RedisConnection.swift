@@ -1190,7 +1190,7 @@ extension RedisConnection {
 }
 
 extension Transaction {
-    private static let evalName = Array(AtomicCommand.scriptName.utf8)
+    private static let evalName = KeyOperation.script.tag
 
     /// A single script on one key as an atomic command, which the key's proposer batches with those
     /// of all nodes. That node knows neither the caller's rights nor its database. It declines a

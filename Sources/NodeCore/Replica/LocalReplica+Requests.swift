@@ -257,7 +257,7 @@ extension LocalReplica {
         for part in command.parts {
             size = max(size, workSize(of: part, on: key))
         }
-        return command.isScript || command.hasComplexPath || size > TimeSlice.quickSize
+        return command.operation == .script || command.hasComplexPath || size > TimeSlice.quickSize
     }
 
     /// Returns whether a command would pad its string by more than this replica can store.

@@ -289,7 +289,7 @@ struct ComputeCommandTests {
         let commands = [
             AtomicCommand(.acquire(holder: 1, ttl: .seconds(61), replacing: nil)),
             AtomicCommand(.fill(ifVersion: .zero, .init([1], .system, .never))),
-            AtomicCommand(ComputeCommand.fillName, "x"), AtomicCommand(ComputeCommand.leaseName),
+            AtomicCommand(.fill, "x"), AtomicCommand(.lease, operands: []),
             AtomicCommand(batching: [AtomicCommand(Self.acquire)]),
             AtomicCommand(.createTag), AtomicCommand(.invalidateTag),
         ]

@@ -103,7 +103,7 @@ struct SystemRecordTests {
         ]
         let refusals = codes(send(requests.map { ($0, 0) }, to: cluster))
         #expect(refusals == [.badRequest, .badRequest, .badRequest])
-        _ = send([(.atomic("k", AtomicCommand("system.write", "", "", "v")), 0)], to: cluster)
+        _ = send([(.atomic("k", AtomicCommand(.writeSystemRecord, "", "", "v")), 0)], to: cluster)
         #expect(cluster.value(of: "k", at: 0) == nil)
         #expect(try read(cluster)?.value == Array("needle".utf8))
     }

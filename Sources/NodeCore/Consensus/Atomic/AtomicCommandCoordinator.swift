@@ -452,7 +452,7 @@ extension AtomicCommandCoordinator {
         let count = replica.store.expiringInternalKeys
         let limit = systemRecordLimit(context)
         let step = LockStep(command)
-        switch (ComputeCommand(command.arguments), step) {
+        switch (ComputeCommand(command), step) {
         case (.acquire?, _), (_, .acquire?):
             guard count < 2 * limit else {
                 let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
@@ -468,7 +468,7 @@ extension AtomicCommandCoordinator {
         case (_, let step?): command = AtomicCommand(lock: step, name: key)
         default: break
         }
-        let isLease = command.name == ComputeCommand.leaseName
+        let isLease = command.operation == .lease
         let requester =
             isLease ? QueuedCommand.Requester.lease(id, needsToken: needsToken) : .client(id)
         execute(

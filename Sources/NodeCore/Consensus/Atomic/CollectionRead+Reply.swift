@@ -83,7 +83,7 @@ extension LocalReplica {
         to command: AtomicCommand, on key: GrepvineKey, _ context: NodeContext
     ) -> CommandReply? {
         // Otherwise the script would be forwarded to a proposer that may have an engine.
-        if command.isScript, context.configuration.scriptEngine == nil {
+        if command.operation == .script, context.configuration.scriptEngine == nil {
             return .error(ScriptError.noEngine)
         }
         guard let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key))

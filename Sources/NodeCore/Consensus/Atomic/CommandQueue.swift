@@ -217,13 +217,15 @@ extension CommandQueue {
         guard waiting.count > 1 else { return waiting.count }
         var batch = waiting.prefix(Self.maxBatchSize)
         // Each reply carries the round's version, which must be that of the value read or written.
-        if let first = batch.first?.command, first.isForSystemRecord || first.isCompute {
+        if let first = batch.first?.command,
+            first.operation.isForSystemRecord || first.operation.isCompute
+        {
             // Equal commands on a tag all leave the state that the round ends with.
-            if first.isForTag { return batch.prefix { $0.command == first }.count }
+            if first.operation.isForTag { return batch.prefix { $0.command == first }.count }
             return max(1, batch.prefix { !$0.command.mayWrite }.count)
         }
         let level = waiting[0].command.level
-        batch = batch.prefix { !$0.command.isCompute && $0.command.level == level }
+        batch = batch.prefix { !$0.command.operation.isCompute && $0.command.level == level }
         guard isShortOfSpace() || wasOutOfSpace, let growth = batch.first?.command.growth else {
             return batch.count
         }

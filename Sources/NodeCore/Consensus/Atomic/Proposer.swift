@@ -144,7 +144,7 @@ package struct Proposer: ~Copyable {
             queues.advance(queue)
             return nil
         }
-        for index in round.batch.indices where round.batch[index].command.isNoOp {
+        for index in round.batch.indices where round.batch[index].command.operation == .fence {
             let limit = round.batch[index].command.fenceLimit
             round.fenceLimit = max(round.fenceLimit, limit ?? .zero)
             if limit == nil { round.rewrites = true }
@@ -202,7 +202,9 @@ package struct Proposer: ~Copyable {
         // In a full cache, the owners rarely agree on the bound up to which a key may be evicted.
         let needsOnlyAbsence =
             copy.outcome.version == nil
-            && !round.batch.contains { $0.command.hasVersionCondition || $0.command.isCompute }
+            && !round.batch.contains {
+                $0.command.hasVersionCondition || $0.command.operation.isCompute
+            }
         round.base = needsOnlyAbsence ? .upperBound(ballot.clock) : copy.outcome.storedVersion
         return true
     }
@@ -284,7 +286,7 @@ package struct Proposer: ~Copyable {
         let key = queue.key
         invariant(
             !ballot.isComputeBallot
-                || round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite },
+                || round.batch.allSatisfy { $0.command.operation.isCompute || !$0.command.mayWrite },
             rule: "F6", "no other command writes under a ballot of get-or-compute")
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         let size = context.limits.chunkSize
@@ -445,8 +447,8 @@ package struct Proposer: ~Copyable {
     ) {
         guard isNeeded else { return }
         let isCompute =
-            round.batch.contains { $0.command.isCompute }
-            && round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite }
+            round.batch.contains { $0.command.operation.isCompute }
+            && round.batch.allSatisfy { $0.command.operation.isCompute || !$0.command.mayWrite }
         round.ballot = context.clock.nextBallot(at: context.now.wall, isCompute: isCompute)
     }
 
@@ -530,14 +532,21 @@ package struct Proposer: ~Copyable {
             guard replySize < context.limits.maxUnencodedReplyBytes else { break }
             if !round.replies.isEmpty, context.slice.clock() >= end { break }
             let command = batch[index].command
-            if let read = CollectionPageRequest(command) {
-                // This collection read is concurrent with the other commands of the batch, so it
-                // may see the value from before any of them ran.
-                round.replies.append(
-                    replica.reply(to: read, on: key, from: before, version, context))
+            var isDelete = false
+            switch command.operation {
+            case .page:
+                // This read is concurrent with the other commands of the batch, so it may see the
+                // value from before any of them ran.
+                let reply = CollectionPageRequest(command).map {
+                    replica.reply(to: $0, on: key, from: before, version, context)
+                }
+                round.replies.append(reply ?? .error("ERR syntax error"))
                 continue
-            }
-            if let mutation = command.mutation {
+            case .set, .delete, .expire:
+                guard let mutation = command.mutation else {
+                    round.replies.append(.error("ERR syntax error"))
+                    continue
+                }
                 let existed = if case .some = value { true } else { false }
                 let effect = mutation.apply(to: &value, now: context.now.wall)
                 if effect.contains(.written) {
@@ -547,22 +556,21 @@ package struct Proposer: ~Copyable {
                 }
                 round.replies.append(.integer(effect.rawValue))
                 continue
-            }
-            commandContext.microseconds = context.nextMicroseconds()
-            if command.hasVersionCondition, hasChanged || value != before {
-                commandContext.version = nil
-            }
-            if command.isRetest {
-                commandContext.tester = { [tester = context.jobTester] in tester.verdict(on: $0) }
-            }
-            var isDelete = false
-            if command.isScript {
+            case .script:
+                commandContext.microseconds = context.nextMicroseconds()
                 round.replies.append(
                     command.runScript(
                         on: key, value: &value, isDelete: &isDelete, commandContext, context,
                         replica))
                 value?.chunks = before?.chunks
-            } else {
+            case .retestKey, .retestElements:
+                commandContext.tester = { [tester = context.jobTester] in tester.verdict(on: $0) }
+                fallthrough
+            default:
+                commandContext.microseconds = context.nextMicroseconds()
+                if command.hasVersionCondition, hasChanged || value != before {
+                    commandContext.version = nil
+                }
                 round.replies.append(
                     command.apply(to: &value, of: key, commandContext, replica.store))
             }
@@ -613,7 +621,7 @@ package struct Proposer: ~Copyable {
 
     /// Keeps a command that runs again from failing with "nothing was written".
     mutating func recordLostAttempt(of queued: QueuedCommand, _ context: NodeContext) {
-        guard queued.command.mayWrite, !queued.command.isNoOp else { return }
+        guard queued.command.mayWrite, queued.command.operation != .fence else { return }
         switch queued.requester {
         case .client(let id): context.replies.recordLostAttempt(of: id)
         case .clients(let ids): for id in ids { context.replies.recordLostAttempt(of: id) }

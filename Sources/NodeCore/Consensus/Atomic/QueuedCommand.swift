@@ -57,12 +57,14 @@ package struct QueuedCommand {
         case .peer where !command.mayWrite: break
         default: return false
         }
-        return !needsProposer && !command.isCollectionRead && !command.isCompute
-            && !command.isForSystemRecord
+        return !needsProposer && command.operation != .page && !command.operation.isCompute
+            && !command.operation.isForSystemRecord
     }
 
     /// Whether running the command twice does no harm.
-    var isRepeatable: Bool { !command.mayWrite || command.isNoOp || command.isForTag }
+    var isRepeatable: Bool {
+        !command.mayWrite || command.operation == .fence || command.operation.isForTag
+    }
 }
 
 extension GrepvineError {

@@ -126,9 +126,10 @@ extension LocalReplica {
     /// The pages of a collection follow a read of its root, which has been counted. A script is
     /// counted when it has run, because only then are its commands known.
     func countRead(of key: GrepvineKey, by queued: QueuedCommand, _ context: NodeContext) {
-        guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp,
-            !queued.command.isCollectionRead, !queued.command.isScript, queued.command.touchesKey
-        else { return }
+        switch queued.command.operation {
+        case .set, .delete, .expire, .fence, .page, .script: return
+        default: guard context.evicts, queued.command.touchesKey else { return }
+        }
         switch queued.requester {
         case .client, .clients, .peer: break
         default: return

@@ -151,7 +151,7 @@ extension SpanRecorder {
 
     /// Starts the span of a replica request from a client that coordinates its own quorums.
     func beginReplicaRequest(_ header: FrameHeader, session: UInt64, now: Instant) -> OpenSpan? {
-        guard let method = FrameKind(rawValue: header.kind)?.replicaMethod
+        guard let method = FrameKind(rawValue: header.kind).replicaMethod
         else { return nil }
         let span = beginRequest(
             method, remote: header.trace.ifValid, session: session, numbers: 0..<0, now: now)
