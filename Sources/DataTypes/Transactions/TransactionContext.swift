@@ -115,8 +115,8 @@ package struct TransactionContext: Sendable {
         self.database = database
         self.isReadOnly = isReadOnly
         // Most inputs of a large transaction may be chunks, which get no entries.
-        entries.reserveCapacity(min(values.count, 256))
-        accessed.reserveCapacity(min(values.count, 256))
+        entries.reserveCapacity(min(values.count, 2048))
+        accessed.reserveCapacity(min(values.count, 2048))
     }
 
     /// Creates the context of a script on one key, which is the first of `entries`.
