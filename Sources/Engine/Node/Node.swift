@@ -327,11 +327,8 @@ package final class Node {
             listings.begin(selection, for: transaction, id, &keyspaceQueries, context, replica)
         case .chunksNeeded(let command, let key, let id): repeatRead(id, as: command, on: key)
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
-        case .read(let requests):
-            for request in requests {
-                reads.begin(request, context, replica)
-                dispatchEvents()
-            }
+        case .read(let request): reads.begin(request, context, replica)
+        case .readKeys(let step): read(step)
         case .localCopyConfirmed(let queue):
             atomicCommands.proposer.confirmLocalCopy(of: queue, context, replica)
         case .roundDue(let queue): startRound(of: queue)
@@ -381,6 +378,16 @@ package final class Node {
 
 // Delivers the outcomes of reads, writes and atomic commands to the components that requested them.
 extension Node {
+    private func read(_ step: TransactionReads) {
+        var step = step
+        let results = ReadPath.finishAtOnce(&step, context, replica)
+        if !results.isEmpty { transactions.handleReads(results, for: step.id, context, replica) }
+        for index in 0..<step.count {
+            reads.begin(step.request(at: index), context, replica)
+            dispatchEvents()
+        }
+    }
+
     private func deliver(
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, for purpose: PendingRead.Purpose
     ) {

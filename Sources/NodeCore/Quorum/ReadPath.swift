@@ -150,6 +150,38 @@ package struct ReadPath: ~Copyable {
         }
     }
 
+    /// Removes the reads that need no place in the queue, because a single node's own reply ends
+    /// them, and returns their outcomes. The caller must `begin` the others.
+    package static func finishAtOnce(
+        _ reads: inout TransactionReads, _ context: NodeContext, _ replica: LocalReplica
+    ) -> [TransactionReads.Result] {
+        guard context.isSoleOwner, reads.projection == nil else { return [] }
+        var results: [TransactionReads.Result] = []
+        results.reserveCapacity(reads.count)
+        let commit = reads.commit
+        reads.items.removeAll { item in
+            let hash = replica.store.hash(of: item.key)
+            guard var quorum = context.quorumRead(in: hash.partition, at: .quorum) else {
+                return false
+            }
+            let answer = item.key.bytes.withUnsafeBytes { key in
+                let prepare = item.ballot.map { PaxosPrepareMessage($0, for: commit) }
+                return replica.serve(
+                    ReadItem(id: 0, key: key, wantsValue: true, prepare: prepare), hash,
+                    access: .value, for: .local(context), sharing: item.key, context)
+            }
+            guard case .reply(let status, let stored)? = answer,
+                quorum.count(
+                    status, hasValue: stored != nil,
+                    at: context.routes.ownPreference(in: hash.partition)) == .agreed
+            else { return false }
+            let outcome = quorum.status.outcome(with: stored?.record(of: item.key))
+            results.append((item.key, quorum.outcome(outcome, removalBound: item.removalBound)))
+            return true
+        }
+        return results
+    }
+
     @inline(never)
     private static func coordinator(
         for request: QuorumReadRequest, _ partition: Partition, _ context: NodeContext
@@ -558,15 +590,14 @@ package struct ReadPath: ~Copyable {
         default: break
         }
         switch request.purpose {
-        case .transaction(_, _, let bound?)
-        where outcome == .absent && quorum.stablePoint > bound:
-            let removed = ReadCoordinator.Outcome.evicted(.upperBound(quorum.stablePoint))
-            return context.emit(.readFinished(request.key, request.purpose, removed))
+        case .transaction(_, _, let bound):
+            let outcome = quorum.outcome(outcome, removalBound: bound)
+            return context.emit(.readFinished(request.key, request.purpose, outcome))
         // An owner reports the eviction of an old version as absence.
         case .deltaBase where outcome == .absent, .feed where outcome == .absent:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(quorum.stablePoint))
             return context.emit(.readFinished(request.key, request.purpose, removed))
-        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed,
+        case .atomic, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed,
             .trackedGet:
             return context.emit(.readFinished(request.key, request.purpose, outcome))
         case .get(let client):
@@ -1095,6 +1126,19 @@ package struct ReadRepairID: Hashable {
     /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
     /// through. It is zero for a round without a ballot, whose repair must not wait either.
     var ballot: GrepvineVersion?
+}
+
+extension QuorumRead {
+    /// Reports an absent key as evicted, if records after the bound have been purged (rule C9).
+    @inline(__always)
+    fileprivate func outcome(_ found: ReadCoordinator.Outcome, removalBound: HybridTimestamp?)
+        -> ReadCoordinator.Outcome
+    {
+        guard let removalBound, case .absent = found, stablePoint > removalBound else {
+            return found
+        }
+        return .evicted(.upperBound(stablePoint))
+    }
 }
 
 extension RecordView {

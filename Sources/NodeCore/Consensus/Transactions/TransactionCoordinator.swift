@@ -143,7 +143,8 @@ package struct TransactionCoordinator: ~Copyable {
         }
         run.attempt.removalBound = HybridTimestamp(
             context.now.wall + (.zero - ReadPath.maxTimestampLag))
-        read(more: keys.sorted(), for: run, context, replica)
+        // Transactions that lock in the same order rarely conflict, and a single node's never do.
+        read(more: context.isSoleOwner ? keys : keys.sorted(), for: run, context, replica)
     }
 
     /// Reads distinct keys that the attempt has not read yet, beside `outstanding` earlier reads.
@@ -183,9 +184,7 @@ package struct TransactionCoordinator: ~Copyable {
             }
             let keys = progress.takeStep(context, replica)
             run.stage = .reading(progress)
-            addSlots(for: keys, to: run, context)
-            let watched = run.transaction.watched
-            read(keys, for: run, context) { watched[$0]?.removalBound }
+            read(addSlots(for: keys, to: run, context), for: run, context)
         case .validating(var progress):
             invariant(run.attempt.intents == nil, rule: "C10", "a validated block has no locks")
             guard progress.failure == nil, !progress.remaining.isEmpty else {
@@ -193,9 +192,11 @@ package struct TransactionCoordinator: ~Copyable {
             }
             let keys = progress.takeStep(context, replica)
             run.stage = .validating(progress)
-            read(keys, for: run, context) {
-                run.attempt[$0]?.version == .zero ? run.attempt.removalBound : nil
+            let items = keys.map { key in
+                let bound = run.attempt[key]?.version == .zero ? run.attempt.removalBound : nil
+                return TransactionReads.Item(key: key, ballot: nil, removalBound: bound)
             }
+            read(items, for: run, context)
         case .writing(let target, let changes, let progress):
             continueWriting(target, changes, progress, of: run, context, replica)
         default: run.unexpected("step")
@@ -203,38 +204,42 @@ package struct TransactionCoordinator: ~Copyable {
     }
 
     /// Gives the keys of a step their slots and, if the transaction takes locks, their ballots.
+    /// Returns their reads. A chunk is immutable, and gets neither.
     private mutating func addSlots(
         for keys: ArraySlice<GrepvineKey>, to run: RunningTransaction, _ context: NodeContext
-    ) {
-        if run.takesLocks { context.takeLead(afterConflicts: run.history.conflicts) }
-        for key in keys where !InternalKey.contains(key.bytes) {
-            let ballot = run.takesLocks ? context.clock.nextBallot(at: context.now.wall) : nil
+    ) -> [TransactionReads.Item] {
+        let takesLocks = run.takesLocks
+        if takesLocks { context.takeLead(afterConflicts: run.history.conflicts) }
+        let watched = run.transaction.watched
+        let items = keys.map { key in
+            guard !InternalKey.contains(key.bytes) else {
+                return TransactionReads.Item(key: key, ballot: nil, removalBound: nil)
+            }
+            let ballot = takesLocks ? context.clock.nextBallot(at: context.now.wall) : nil
             run.attempt.add(key, under: ballot)
-            guard let ballot, run.attempt.intents == nil else { continue }
+            return TransactionReads.Item(
+                key: key, ballot: ballot, removalBound: watched[key]?.removalBound)
+        }
+        if run.attempt.intents == nil, let first = items.first(where: { $0.ballot != nil }),
+            let ballot = first.ballot
+        {
             let commit = CommitRecord.ID(
-                partition: Partition(of: key), index: commitIDs.allocate(), ballot: ballot)
+                partition: Partition(of: first.key), index: commitIDs.allocate(), ballot: ballot)
             run.attempt.intents = (commit, context.now.instant)
         }
         reportProgress(of: run, context)
+        return items
     }
 
     /// Starts the reads of a step.
     private func read(
-        _ keys: ArraySlice<GrepvineKey>, for run: RunningTransaction, _ context: NodeContext,
-        removalBound: (GrepvineKey) -> HybridTimestamp?
+        _ items: [TransactionReads.Item], for run: RunningTransaction, _ context: NodeContext
     ) {
-        let id = run.id
-        let commit = run.attempt.intents?.commit
-        let deadline = context.operationDeadline
-        let projection: Projection? = run.readsOnlyHeaders(context) ? .header : nil
-        let requests = keys.map { key in
-            QuorumReadRequest(
-                key,
-                ballot: run.attempt.keys.position(of: key).flatMap { run.attempt.slots[$0].ballot },
-                for: .transaction(id, commit, removalBound: removalBound(key)),
-                projection: projection, until: deadline)
-        }
-        context.emit(.read(requests))
+        let reads = TransactionReads(
+            id: run.id, commit: run.attempt.intents?.commit,
+            projection: run.readsOnlyHeaders(context) ? .header : nil,
+            deadline: context.operationDeadline, items: items)
+        context.emit(.readKeys(reads))
     }
 
     /// Executes a transaction that has read its keys. If that took long, a replica may have ended
@@ -263,28 +268,47 @@ package struct TransactionCoordinator: ~Copyable {
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, for id: TransactionID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
+        handle(CollectionOfOne((key: key, outcome: outcome)), for: id, context, replica)
+    }
+
+    package mutating func handleReads(
+        _ results: [TransactionReads.Result], for id: TransactionID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        handle(results, for: id, context, replica)
+    }
+
+    private mutating func handle(
+        _ results: some Collection<TransactionReads.Result>, for id: TransactionID,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
         guard let run = transactions[id] else { return }
-        var failure: GrepvineError?
-        if case .failed(let quorumFailure) = outcome {
-            failure = context.failure(for: quorumFailure)
+        func failure(of outcome: ReadCoordinator.Outcome) -> GrepvineError? {
+            if case .failed(let cause) = outcome { context.failure(for: cause) } else { nil }
         }
         switch run.stage {
         case .reading(var progress):
-            run.attempt.record(outcome, of: key, isBlind: run.isBlind, context)
-            progress.finishOne(with: failure)
+            for (key, outcome) in results {
+                run.attempt.record(outcome, of: key, isBlind: run.isBlind, context)
+                progress.finishOne(with: failure(of: outcome))
+            }
             run.stage = .reading(progress)
             if progress.outstanding == 0 { finishStep(of: run, context, replica) }
         case .validating(var progress):
-            progress.finishOne(with: failure)
-            if progress.failure == nil, run.attempt[key]?.version != outcome.comparedVersion {
-                progress.failure = GrepvineError.notApplied(
-                    .conflict, "a key has changed during the read")
+            for (key, outcome) in results {
+                progress.finishOne(with: failure(of: outcome))
+                if progress.failure == nil, run.attempt[key]?.version != outcome.comparedVersion {
+                    progress.failure = GrepvineError.notApplied(
+                        .conflict, "a key has changed during the read")
+                }
             }
             run.stage = .validating(progress)
             if progress.outstanding == 0 { finishStep(of: run, context, replica) }
         case .verifyingIntents(let commit):
-            invariant(key == commit.key, "only the commit record's key is being read")
-            if let failure { return conclude(run, failure, context, replica) }
+            guard results.count == 1, let (key, outcome) = results.first, key == commit.key else {
+                invariantFailure("only the commit record's key is being read")
+            }
+            if let error = failure(of: outcome) { return conclude(run, error, context, replica) }
             guard outcome.version ?? .zero < commit.ballot else {
                 return retryAfterConflict(run, context, replica)
             }

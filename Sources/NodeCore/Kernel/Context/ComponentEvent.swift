@@ -56,7 +56,8 @@ package enum ComponentEvent {
     indirect case barrierPassed(BarrierRequest.Waiter, without: PartitionSet)
 
     // Events about individual keys.
-    case read([QuorumReadRequest])
+    indirect case read(QuorumReadRequest)
+    indirect case readKeys(TransactionReads)
     /// Requests the write of a record to a replica that a read has found to be stale.
     indirect case repair(ReadRepairID, Record, OpenSpan?)
     /// Requests phase 2 of a Paxos round or transaction for each record.
@@ -160,7 +161,7 @@ extension NodeContext {
             key, level: level, ballot: ballot, for: purpose, atLeast: atLeast,
             projection: projection,
             until: deadline)
-        emit(.read([request]))
+        emit(.read(request))
     }
 
     /// Replicates one record at QUORUM; see `AcceptRequest`.
