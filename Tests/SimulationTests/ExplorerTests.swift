@@ -70,15 +70,16 @@ struct ExplorerTests {
         "a value may be read after its DEL only if that DEL has not completed",
         arguments: [true, false])
     func history(hasCompleted: Bool) {
-        func call(_ kind: KeyOperation.Kind, at time: Int, _ reply: ModelReply?) -> KeyHistory.Call
+        func call(_ kind: ClientOperation.Kind, at time: Int, _ reply: ModelReply?)
+            -> KeyHistory.Call
         {
             KeyHistory.Call(
-                operation: KeyOperation(kind: kind, key: 0, node: 0), number: time, start: time,
+                operation: ClientOperation(kind: kind, key: 0, node: 0), number: time, start: time,
                 end: reply == nil ? .max : time, reply: reply, isCertain: reply != nil)
         }
         let history = KeyHistory(calls: [
             call(.set, at: 0, .done), call(.delete, at: 1, hasCompleted ? .existed(true) : nil),
-            call(.get, at: 2, .value(ModelValue(letters: KeyOperation.letter(0)))),
+            call(.get, at: 2, .value(ModelValue(letters: ClientOperation.letter(0)))),
         ])
         #expect(history.isSerializable == !hasCompleted)
     }

@@ -34,15 +34,15 @@ package struct ExplorationReport: Sendable {
 /// delivery, loss, timer and crash (docs/design/atomic-commands.md).
 package struct Explorer: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
-    private var kinds = KeyOperation.Kind.allCases
+    private var kinds = ClientOperation.Kind.allCases
 
-    package static let operationNames = KeyOperation.Kind.allCases.map(\.rawValue)
+    package static let operationNames = ClientOperation.Kind.allCases.map(\.rawValue)
 
     package init() {}
 
     /// Limits random runs to these operations. Returns false if a name is unknown or none is given.
     package mutating func select(operations names: [String]) -> Bool {
-        kinds = names.compactMap(KeyOperation.Kind.init)
+        kinds = names.compactMap(ClientOperation.Kind.init)
         return !kinds.isEmpty && kinds.count == names.count
     }
 

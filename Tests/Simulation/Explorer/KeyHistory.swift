@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// Lowe's cache of visited states.
 struct KeyHistory {
     struct Call {
-        let operation: KeyOperation
+        let operation: ClientOperation
         let number: Int
         /// The calls of a connection take effect in the order of their numbers.
         var session: Int?
@@ -44,12 +44,12 @@ struct KeyHistory {
     private var sightings: [[[UInt8]]?] {
         let values = calls.flatMap { ($0.reply?.values ?? []) + [$0.watched?.letters ?? []] }
         let letters = calls.filter { $0.operation.kind != .get }
-            .map { KeyOperation.letter($0.number)[0] }
+            .map { ClientOperation.letter($0.number)[0] }
         return calls.map { call in
-            let letter = KeyOperation.letter(call.number)[0]
+            let letter = ClientOperation.letter(call.number)[0]
             // The reply of a pop names its key.
             guard !call.isCertain, letters.count(where: { $0 == letter }) == 1,
-                !KeyOperation.keys.contains(GrepvineKey([letter]))
+                !ClientOperation.keys.contains(GrepvineKey([letter]))
             else { return nil }
             return values.filter { $0.contains(letter) }
         }
@@ -64,14 +64,14 @@ struct KeyHistory {
         guard let firstEnd = remaining.lazy.map({ calls[$0] }).filter(\.isCertain).map(\.end).min()
         else { return true }
         guard visited.insert(state).inserted else { return false }
-        var unseen: Set<KeyOperation> = []
+        var unseen: Set<ClientOperation> = []
         for index in remaining where calls[index].start <= firstEnd {
             let call = calls[index]
             guard call.isCertain || state.allowance > 0, isNext(call, in: state) else { continue }
             let kind = call.operation.kind
             let key = call.operation.key
             if sightings[index] == [], [.append, .set, .delete].contains(kind),
-                !unseen.insert(KeyOperation(kind: kind, key: key, node: 0)).inserted
+                !unseen.insert(ClientOperation(kind: kind, key: key, node: 0)).inserted
             {
                 continue
             }

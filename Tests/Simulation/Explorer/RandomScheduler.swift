@@ -11,7 +11,7 @@ struct RandomScheduler {
     /// A schedule without steps.
     private(set) var settings = Schedule()
     private var random: SeededGenerator
-    private var kinds: [KeyOperation.Kind] = []
+    private var kinds: [ClientOperation.Kind] = []
     private var keys = [0]
     private var remainingOperations = 10
     private var remainingSteps = 250
@@ -24,13 +24,13 @@ struct RandomScheduler {
 
     private enum Fault { case drop, duplicate, wait, timeout, reconnect, crash, move }
 
-    private static let families: [[KeyOperation.Kind]] = [
+    private static let families: [[ClientOperation.Kind]] = [
         [.set], [.delete, .delete, .delete, .expire, .persist, .keep],
         [.append, .append, .append, .pop, .mget, .mset, .multi, .watch]
             + [.wait, .waitAny, .pipeline, .burst],
     ]
 
-    init(seed: UInt64, kinds allowed: [KeyOperation.Kind]) {
+    init(seed: UInt64, kinds allowed: [ClientOperation.Kind]) {
         random = SeededGenerator(seed: seed)
         settings.nodes = random.oneIn(3) ? 4 : 3
         settings.replicas = random.oneIn(12) ? 2 : 3
@@ -66,9 +66,9 @@ struct RandomScheduler {
         }
     }
 
-    private mutating func operation() -> KeyOperation {
+    private mutating func operation() -> ClientOperation {
         let kind = random.pick(kinds)
-        return KeyOperation(
+        return ClientOperation(
             kind: kind, key: random.pick(keys),
             node: .random(in: 0..<settings.nodes, using: &random),
             level: kind.hasLevel && random.oneIn(16) ? .all : .quorum)

@@ -17,7 +17,7 @@ package struct Schedule: Hashable, Sendable {
     var options: Set<Option> = []
     var steps: [Step] = []
     /// The operations that start together once the faults have ended, and must all succeed.
-    var calm: [KeyOperation] = []
+    var calm: [ClientOperation] = []
 
     enum Option: String, CaseIterable {
         /// Records survive a restart.
@@ -37,7 +37,7 @@ package struct Schedule: Hashable, Sendable {
     }
 
     enum Step: Hashable {
-        case start(KeyOperation)
+        case start(ClientOperation)
         /// Delivers or drops the oldest frame of a kind on a link.
         case deliver(Link, PeerMessageKind)
         case drop(Link, PeerMessageKind)
@@ -93,7 +93,7 @@ extension Schedule: CustomStringConvertible {
         let ends = words.dropFirst().prefix(2).compactMap(names.firstIndex)
         let link = Set(ends).count == 2 ? Link(source: ends[0], target: ends[1]) : nil
         let kind = PeerMessageKind.allCases.first { "\($0)" == words.last }
-        let operation = ends.first.flatMap { KeyOperation(Array(words.dropFirst(2)), at: $0) }
+        let operation = ends.first.flatMap { ClientOperation(Array(words.dropFirst(2)), at: $0) }
         let number = words.last.flatMap { Int($0) } ?? 0
         switch (words[0], words.count) {
         case ("nodes", 2) where (nodes...4).contains(number): nodes = number

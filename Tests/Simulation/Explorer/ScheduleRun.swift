@@ -92,7 +92,7 @@ final class ScheduleRun {
 
     /// Starts the calls of an operation on a new connection. Returns the request of the last one.
     @discardableResult
-    private func start(_ operation: KeyOperation) -> Int {
+    private func start(_ operation: ClientOperation) -> Int {
         let session = callCount + 1
         for operation in operation.calls {
             let call = KeyHistory.Call(
@@ -108,7 +108,7 @@ final class ScheduleRun {
         open.append(pending)
         let call = pending.call
         let id = RequestID(session: UInt64(call.session ?? 0), number: UInt64(pending.request))
-        let key = KeyOperation.keys[call.operation.key]
+        let key = ClientOperation.keys[call.operation.key]
         cluster.drive(call.operation.node) { node, time in
             switch call.operation.input(call.number, watched: pending.version ?? .zero) {
             case _ where !pending.hasSentWrite && pending.version == nil: node.watch(key, id)
@@ -155,12 +155,12 @@ final class ScheduleRun {
             let (request, response) = cluster.responses.removeFirst()
             receive(response, to: request)
         }
-        for (index, key) in KeyOperation.keys.enumerated() {
+        for (index, key) in ClientOperation.keys.enumerated() {
             if transcript != nil { logVersions(of: index) }
             guard
                 let (version, value) = cluster.agreedRecord(of: key, known: agreed[index]?.version)
             else { continue }
-            let get = KeyOperation(kind: .get, key: index, node: 0)
+            let get = ClientOperation(kind: .get, key: index, node: 0)
             let time = nextEvent()
             let read = KeyHistory.Call(
                 operation: get, number: 0, start: time, end: time, reply: .value(value),
@@ -206,7 +206,7 @@ final class ScheduleRun {
             run(for: SmallCluster.operationTimeout + 2 * SmallCluster.retry) { false }
         }
         isCalm = true
-        let reads = [0, 1].map { KeyOperation(kind: .get, key: $0, node: 2) }
+        let reads = [0, 1].map { ClientOperation(kind: .get, key: $0, node: 2) }
         complete(reads)
         transcript? += schedule.calm.map { "calm \($0)" }
         complete(schedule.calm)
@@ -249,8 +249,9 @@ final class ScheduleRun {
         if !isQuiet { report(.stuck, open.map { name(of: $0.call) }.joined(separator: ", ")) }
     }
 
-    private func mayStayBlocked(_ operation: KeyOperation) -> Bool {
-        let keys = operation.kind == .wait ? [KeyOperation.keys[operation.key]] : KeyOperation.keys
+    private func mayStayBlocked(_ operation: ClientOperation) -> Bool {
+        let keys =
+            operation.kind == .wait ? [ClientOperation.keys[operation.key]] : ClientOperation.keys
         return operation.kind.isWait
             && keys.allSatisfy { cluster.agreedRecord(of: $0, known: nil)?.value.exists != true }
     }
@@ -259,7 +260,7 @@ final class ScheduleRun {
     ///
     /// - Parameter load: Operations that are repeated meanwhile, each by a client of its own.
     private func complete(
-        _ operations: [KeyOperation], beside load: [KeyOperation] = [],
+        _ operations: [ClientOperation], beside load: [ClientOperation] = [],
         roundTrips: Int = maxRoundTrips
     ) {
         // A backoff counts in measured round trips, which stay long for a while after the faults.
@@ -280,8 +281,8 @@ final class ScheduleRun {
 
     /// Checks that neither plain writes nor locks starve an operation.
     private func checkContention() {
-        for kind in [KeyOperation.Kind.set, .mget] {
-            let load = (0..<4).map { KeyOperation(kind: kind, key: $0 % 2, node: 1 + $0 / 2) }
+        for kind in [ClientOperation.Kind.set, .mget] {
+            let load = (0..<4).map { ClientOperation(kind: kind, key: $0 % 2, node: 1 + $0 / 2) }
             complete(schedule.calm, beside: load, roundTrips: 2 * Self.maxRoundTrips)
             awaitQuiet()
         }
@@ -292,9 +293,9 @@ final class ScheduleRun {
         awaitQuiet()
         guard schedule.replicas == 3, perform(.crash(1)) else { return }
         let operations = schedule.calm.map {
-            KeyOperation(kind: $0.kind, key: $0.key, node: $0.node == 1 ? 0 : $0.node)
+            ClientOperation(kind: $0.kind, key: $0.key, node: $0.node == 1 ? 0 : $0.node)
         }
-        let load = [0, 2].map { KeyOperation(kind: .set, key: 0, node: $0) }
+        let load = [0, 2].map { ClientOperation(kind: .set, key: 0, node: $0) }
         complete(operations, beside: load, roundTrips: 2 * Self.maxRoundTrips)
     }
 
@@ -303,22 +304,22 @@ final class ScheduleRun {
     private func checkIdleCluster() {
         run(for: SmallCluster.operationTimeout) { false }
         awaitQuiet()
-        for kind in [KeyOperation.Kind.set, .get] {
-            complete([0, 1].map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
+        for kind in [ClientOperation.Kind.set, .get] {
+            complete([0, 1].map { ClientOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
         }
         if !schedule.options.contains(.prepares), let node = cluster.processes[2]?.node {
             let owned = [0, 1].filter {
-                node.context.isOwner(of: Partition(of: KeyOperation.keys[$0]))
+                node.context.isOwner(of: Partition(of: ClientOperation.keys[$0]))
             }
-            for kind in [KeyOperation.Kind.expire, .delete, .append] {
-                complete(owned.map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
+            for kind in [ClientOperation.Kind.expire, .delete, .append] {
+                complete(owned.map { ClientOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
             }
         }
         func newest() -> [GrepvineVersion?] {
-            KeyOperation.keys.map { cluster.versions(of: $0).compactMap { $0 }.max() }
+            ClientOperation.keys.map { cluster.versions(of: $0).compactMap { $0 }.max() }
         }
         let before = newest()
-        complete([0, 1].map { KeyOperation(kind: .mget, key: 0, node: $0) })
+        complete([0, 1].map { ClientOperation(kind: .mget, key: 0, node: $0) })
         awaitQuiet()
         if schedule.options.contains(.disks) { _ = perform(.crash(1)) && perform(.restart(1)) }
         awaitQuiet()
@@ -334,13 +335,13 @@ final class ScheduleRun {
     private func note(_ text: @autoclosure () -> String) { transcript?.append("    # " + text()) }
 
     private func name(of call: KeyHistory.Call) -> String {
-        "\(String(decoding: KeyOperation.letter(call.number), as: UTF8.self)) (\(call.operation))"
+        "\(String(decoding: ClientOperation.letter(call.number), as: UTF8.self)) (\(call.operation))"
     }
 
     /// Notes a key's versions if they have changed: the milliseconds, the counter, and `b` for a
     /// ballot.
     private func logVersions(of key: Int) {
-        let versions = cluster.versions(of: KeyOperation.keys[key])
+        let versions = cluster.versions(of: ClientOperation.keys[key])
         guard versions != loggedVersions[key], versions.contains(where: { $0 != nil }) else {
             return
         }
@@ -350,7 +351,7 @@ final class ScheduleRun {
             return "\(version.clock.wall.milliseconds % 10_000).\(version.clock.rawValue & 0xffff)"
                 + (version.isReadModifyWrite ? "b" : "")
         }
-        note("versions of \(KeyOperation.keys[key]): \(texts.joined(separator: " "))")
+        note("versions of \(ClientOperation.keys[key]): \(texts.joined(separator: " "))")
     }
 }
 

@@ -92,8 +92,8 @@ final class SmallCluster {
 
     /// - Parameter mover: The owner that the topology's plan replaces in the partition of `x`.
     private static func topology(nodes: Int, replicas: Int, mover: Int? = nil) -> Topology? {
-        let x = Partition(of: KeyOperation.keys[0])
-        let y = Partition(of: KeyOperation.keys[1])
+        let x = Partition(of: ClientOperation.keys[0])
+        let y = Partition(of: ClientOperation.keys[1])
         var rows = Partition.all.map { partition in
             (0..<replicas).map { UInt16(($0 + (partition == y ? 1 : 0)) % nodes) }
         }

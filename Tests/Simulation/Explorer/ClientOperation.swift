@@ -5,7 +5,7 @@ import GrepvineDistCore
 ///
 /// Each call has a number, which it writes as a value or as an expiry. A value therefore shows
 /// which calls have produced it.
-struct KeyOperation: Hashable, CustomStringConvertible {
+struct ClientOperation: Hashable, CustomStringConvertible {
     enum Kind: String, CaseIterable {
         case get, set, delete, expire, persist
         /// A SET that keeps the key's expiry.
@@ -38,10 +38,10 @@ struct KeyOperation: Hashable, CustomStringConvertible {
     var level = GrepvineConsistency.quorum
 
     /// The calls that the client sends on one connection without waiting for a reply.
-    var calls: [KeyOperation] {
+    var calls: [ClientOperation] {
         guard kind == .burst else { return [self] }
         return [Kind.append, .set, .append, .delete, .append].map {
-            KeyOperation(kind: $0, key: key, node: node)
+            ClientOperation(kind: $0, key: key, node: node)
         }
     }
 
@@ -79,7 +79,7 @@ enum ModelReply: Hashable {
     case redis(CommandReply)
 }
 
-extension KeyOperation {
+extension ClientOperation {
     /// A request in the form in which a front end passes it to the node.
     enum Input {
         /// A request, and its form as an atomic command if the node may run that instead.
