@@ -21,6 +21,8 @@ package struct TransactionTask: Sendable {
     private var followerTimes: [Int64] = []
     /// Whether eviction counts the reads of the transaction's client.
     private let countsReads: Bool
+    /// Whether keys are locked and written in ascending order, as they are in a cluster.
+    private let sortsKeys: Bool
     private let wantedEvents: KeyChangeBuffer.Filter
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
@@ -45,6 +47,7 @@ package struct TransactionTask: Sendable {
         commandContext.isShortOfSpace = replica.store.isShortOfSpace
         engine = context.configuration.scriptEngine
         countsReads = context.countsReads(of: run.request.session)
+        sortsKeys = !context.isSoleOwner
         wantedEvents = context.keyEventNames.wanted
         for _ in attempt.group.followers.indices {
             followerTimes.append(context.nextMicroseconds())
@@ -75,7 +78,8 @@ package struct TransactionTask: Sendable {
         let values = attempt.inputs
         if let earlier = attempt.provisional, earlier.holds(for: values) {
             return TransactionExecution(
-                earlier, assumedKeys: [], values, of: attempt, countsReads: countsReads)
+                earlier, assumedKeys: [], values, of: attempt, countsReads: countsReads,
+                sortsKeys: sortsKeys)
         }
         var followers = attempt.group.followers[...]
         while true {
@@ -86,7 +90,7 @@ package struct TransactionTask: Sendable {
             guard count > 1, working.isIncomplete || working.meter.exceeded != nil else {
                 return TransactionExecution(
                     result, assumedKeys: working.assumedKeys, values, of: attempt,
-                    countsReads: countsReads)
+                    countsReads: countsReads, sortsKeys: sortsKeys)
             }
             // The last follower needs more than a group gives it, and will lead the next one.
             followers = followers.prefix(count - 2)
@@ -180,7 +184,7 @@ package struct TransactionExecution: Sendable {
     private(set) var assumedPartitions: Set<Partition> = []
     /// The result of a run that has lacked nothing, but has relied on local copies.
     private(set) var provisional: TransactionRunResult?
-    /// The keys to write, in ascending order, and their new values.
+    /// The keys to write, and their new values.
     fileprivate(set) var changes: [TransactionWrites.Change] = []
     /// Whether the run has had all of its inputs, and has stayed within its limits.
     private(set) var isComplete = true
@@ -191,7 +195,8 @@ package struct TransactionExecution: Sendable {
 
     fileprivate init(
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
-        _ values: TransactionInputs, of attempt: TransactionAttempt, countsReads: Bool
+        _ values: TransactionInputs, of attempt: TransactionAttempt, countsReads: Bool,
+        sortsKeys: Bool
     ) {
         replies = ended.replies
         events = ended.context.context.events
@@ -232,7 +237,7 @@ package struct TransactionExecution: Sendable {
                     == true
         }
         // Positions are cheaper to move than values.
-        written.sort { entries[$0].key < entries[$1].key }
+        if sortsKeys { written.sort { entries[$0].key < entries[$1].key } }
         changes = written.map { (entries[$0].key, entries[$0].value) }
         // A collection of which a chunk was evicted is deleted.
         if !attempt.evicted.isEmpty {
@@ -247,7 +252,7 @@ struct TransactionWrites: Sendable {
     typealias Change = (key: GrepvineKey, value: StoredValue?)
 
     private(set) var chunks: [Record] = []
-    /// The records of the keys themselves, in ascending order.
+    /// The records of the keys themselves.
     private(set) var records: [Record] = []
     /// Whether each slot of the attempt has a record.
     private(set) var writtenSlots: [Bool]
