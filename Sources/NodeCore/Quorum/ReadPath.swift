@@ -288,7 +288,7 @@ package struct ReadPath: ~Copyable {
         var item = ReadItem(
             id: id, key: key(at: position), wantsValue: wantsValue, prepare: prepare)
         let outbox = context.peers.all[peer].outbox
-        guard wantsValue, prepare == nil, let projection = projection(at: position) else {
+        guard wantsValue, case .none = prepare, let projection = projection(at: position) else {
             return outbox.add(item, context)
         }
         return projection.encoded().withUnsafeBytes {
@@ -297,7 +297,7 @@ package struct ReadPath: ~Copyable {
         }
     }
 
-    @inline(__always)
+    @inline(never)
     private func projection(at position: Position) -> Projection? {
         if let index = queue[position].details { return details[index].projection }
         guard let index = queue[position].command, let projection = Projection(commands[index]),
@@ -498,6 +498,9 @@ package struct ReadPath: ~Copyable {
         at position: Position, with record: RecordView?, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        costlyInvariant(
+            !queue[position].quorum.status.isProvisional, rule: "C3",
+            "no read of a locked key counts")
         let isLive = queue[position].quorum.status.state == .value
         guard queue[position].details == nil, record?.isProjection != true else {
             addDetails(at: position)

@@ -16,28 +16,36 @@ struct RequestQueue<Request>: ~Copyable {
     }
 
     private struct Element {
-        var request: Request
         /// The offset of the request's bytes, counted from the first byte ever appended.
         let start: Int
         let size: Int32
         var hasLeft = false
     }
 
-    private final class AsideRequest {
-        var request: Request
+    /// The memory of a request that is set aside, which the queue frees.
+    private struct AsideRequest {
+        let request: UnsafeMutablePointer<Request>
         let id: UInt64
         let bytes: UnsafeMutableRawBufferPointer
 
         init(_ request: Request, id: UInt64, size: Int) {
-            self.request = request
+            self.request = .allocate(capacity: 1)
+            self.request.initialize(to: request)
             self.id = id
             bytes = .allocate(byteCount: size, alignment: 8)
         }
 
-        deinit { bytes.deallocate() }
+        func deallocate() {
+            request.deinitialize(count: 1)
+            request.deallocate()
+            bytes.deallocate()
+        }
     }
 
     private var elements: [Element] = []
+    /// The request of each element. Through an array, each read of a field would copy the request.
+    private var requests: UnsafeMutablePointer<Request> = .allocate(capacity: 1)
+    private var capacity: Int = 1
     private var head = 0
     /// The ID of the request at `head`.
     private var first: UInt64
@@ -55,6 +63,12 @@ struct RequestQueue<Request>: ~Copyable {
     ///   previous boot matches no current request. The top bit is set, which separates these IDs
     ///   from those of `NodeContext.nextID()`.
     init(first: UInt64) { self.first = first | 1 << 63 }
+
+    deinit {
+        requests.deinitialize(count: elements.count)
+        requests.deallocate()
+        for slot in asideSlots.values { aside[slot].deallocate() }
+    }
 
     /// Whether an ID is of the kind that a queue assigns.
     static func assigns(_ id: UInt64) -> Bool { id >> 63 == 1 }
@@ -88,25 +102,21 @@ struct RequestQueue<Request>: ~Copyable {
         position.isAside ? asideRequest(at: position).id : first &+ UInt64(position.index - head)
     }
 
+    @inline(never)
     private func asideRequest(at position: Position) -> AsideRequest {
         aside[SlotArray<AsideRequest>.Index(~position.index)]
     }
 
+    @inline(__always)
+    private func address(of position: Position) -> UnsafeMutablePointer<Request> {
+        // A negative index is above any count.
+        UInt(bitPattern: position.index) < UInt(bitPattern: elements.count)
+            ? requests + position.index : asideRequest(at: position).request
+    }
+
     subscript(position: Position) -> Request {
-        @inline(__always) _read {
-            if position.isAside {
-                yield asideRequest(at: position).request
-            } else {
-                yield elements[position.index].request
-            }
-        }
-        @inline(__always) _modify {
-            if position.isAside {
-                yield &asideRequest(at: position).request
-            } else {
-                yield &elements[position.index].request
-            }
-        }
+        @inline(__always) unsafeAddress { UnsafePointer(address(of: position)) }
+        @inline(__always) unsafeMutableAddress { address(of: position) }
     }
 
     /// Returns a request's bytes. Any change of the queue may invalidate them.
@@ -142,12 +152,22 @@ struct RequestQueue<Request>: ~Copyable {
     /// Appends a request with room for `size` bytes, which the caller must fill.
     @inline(__always)
     mutating func append(_ request: consuming Request, size: Int) -> Position {
-        elements.append(
-            Element(request: request, start: consumed + buffer.count, size: Int32(size)))
+        if elements.count == capacity { resize(to: 2 * capacity) }
+        (requests + elements.count).initialize(to: request)
+        elements.append(Element(start: consumed + buffer.count, size: Int32(size)))
         _ = buffer.prepare(size)
         buffer.commit(size)
         count += 1
         return Position(index: elements.count - 1)
+    }
+
+    @inline(never)
+    private mutating func resize(to count: Int) {
+        let old = requests
+        requests = .allocate(capacity: count)
+        requests.moveInitialize(from: old, count: elements.count)
+        old.deallocate()
+        capacity = count
     }
 
     /// Like `append`, for a request that is set aside from the start.
@@ -185,6 +205,7 @@ struct RequestQueue<Request>: ~Copyable {
         let request = aside.take(SlotArray<AsideRequest>.Index(~position.index))
         asideSlots[request.id] = nil
         asideBytes -= request.bytes.count
+        request.deallocate()
     }
 
     private mutating func vacate(_ index: Int) {
@@ -199,6 +220,8 @@ struct RequestQueue<Request>: ~Copyable {
         buffer.consume(start - consumed)
         consumed = start
         if head == elements.count || head >= max(4096, length) {
+            requests.deinitialize(count: head)
+            requests.moveInitialize(from: requests + head, count: length)
             elements.removeFirst(head)
             head = 0
         }
@@ -207,7 +230,10 @@ struct RequestQueue<Request>: ~Copyable {
     /// Frees the storage left by a load spike, once it is no longer in use.
     mutating func releaseSpareCapacity() {
         buffer.shrink(keeping: 1 << 20)
-        if elements.isEmpty, elements.capacity > 1 << 14 { elements = [] }
+        if elements.isEmpty, capacity > 1 << 14 {
+            elements = []
+            resize(to: 1)
+        }
         aside.releaseSpareCapacity()
         asideSlots.releaseSpareCapacity()
     }

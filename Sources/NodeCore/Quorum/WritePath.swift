@@ -557,17 +557,26 @@ package struct WritePath: ~Copyable {
             "\(queue[position].quorum.version) gets a second outcome")
         queue[position].hasReplied = true
         if position.isAside { awaitedAsideBytes -= queue.bytes(at: position).count }
-        let purpose = queue[position].purpose.take().map { purposes.take($0) }
+        if let index = queue[position].purpose.take() {
+            let purpose = purposes.take(index)
+            return report(outcome, for: purpose, at: position, context)
+        }
+        guard case .written(let version, _) = outcome else {
+            return finish(nil, at: position, with: outcome, context)
+        }
+        assertOwnersAreCurrent(at: position, context)
+        context.acknowledgeWrite(to: .connection(queue[position].request, version))
+    }
+
+    @inline(never)
+    private func report(
+        _ outcome: WriteCoordinator.Outcome, for purpose: PendingWrite.Purpose,
+        at position: Position, _ context: NodeContext
+    ) {
         switch purpose {
-        case .client(let client)?: finish(client, at: position, with: outcome, context)
-        case nil:
-            guard case .written(let version, _) = outcome else {
-                return finish(nil, at: position, with: outcome, context)
-            }
-            assertOwnersAreCurrent(at: position, context)
-            context.acknowledgeWrite(to: .connection(queue[position].request, version))
-        case .cleanup?: break
-        case let purpose?:
+        case .client(let client): finish(client, at: position, with: outcome, context)
+        case .cleanup: break
+        default:
             if case .readRepair(_, let span?) = purpose {
                 if case .failed(let failure) = outcome { span.end(failure.code) }
                 span.end()

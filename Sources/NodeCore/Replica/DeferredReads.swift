@@ -113,7 +113,9 @@ extension LocalReplica {
         read.key.bytes.withUnsafeBytes { key in
             let item = ReadItem(
                 id: read.request, key: key, wantsValue: read.wantsValue, prepare: read.prepare)
-            answer(item, hash, toPeerAt: peer, epoch: read.epoch, mayWait: false, context)
+            answer(
+                item, hash, toPeerAt: peer, in: context.peers.all[peer].outbox, epoch: read.epoch,
+                mayWait: false, context)
         }
     }
 

@@ -116,15 +116,14 @@ extension LocalReplica {
     /// Serves a peer's read, and adds the answer to its outbox unless the read waits.
     @inline(__always)
     func answer(
-        _ read: ReadItem, _ hash: KeyHash, toPeerAt peer: Int, epoch: UInt64, mayWait: Bool,
-        _ context: NodeContext
+        _ read: ReadItem, _ hash: KeyHash, toPeerAt peer: Int, in outbox: Outbox, epoch: UInt64,
+        mayWait: Bool, _ context: NodeContext
     ) {
         guard
             var answer = serve(
                 read, hash, access: read.wantsValue && read.projection == nil ? .value : nil,
                 for: ItemSender(role: .peer(peer), epoch: epoch), mayWait: mayWait, context)
         else { return }
-        let outbox = context.peers.all[peer].outbox
         if case .reply(let status, let stored?) = answer {
             if !read.wantsValue {
                 answer = .reply(status, nil)

@@ -87,11 +87,13 @@ package struct PeerBatchHandler {
             let prefetch = RecordStore.Prefetch(hash, for: read.wantsValue ? .value : .version)
             batch.append(read.id, prefetch, bytes: start)
         }
+        let outbox = context.peers.all[peer].outbox
         for index in batch.indices {
             let (_, hash, bytes) = batch.item(index, in: replica.store)
             var item = BatchFrameReader(bytes)
             guard let read = ReadItem(kind, from: &item) else { return false }
-            replica.answer(read, hash, toPeerAt: peer, epoch: epoch, mayWait: true, context)
+            replica.answer(
+                read, hash, toPeerAt: peer, in: outbox, epoch: epoch, mayWait: true, context)
         }
         return true
     }
