@@ -140,7 +140,7 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version"]).output == """
                 grepvine \(ServerVersion.version) (commit \(commit))
-                protocol versions: 8, 9, 10, 11
+                protocol versions: 8, 9, 10, 11, 12
                 disk formats: GRVSTAT3, GRVSTAT2, GRVRECS2, GRVMARK1, GRVNEWF1, GRVKEYS1
                 backup formats: grepvine-backup 1
 
@@ -148,8 +148,8 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version", "--json"]).output
                 == #"{"version":"\#(ServerVersion.version)","commit":"\#(commit)","#
-                + #""protocol_versions":[8,9,10,11],"disk_formats":["GRVSTAT3","GRVSTAT2","GRVRECS2","#
-                + #""GRVMARK1","GRVNEWF1","GRVKEYS1"],"backup_formats":["grepvine-backup 1"]}"#
+                + #""protocol_versions":[8,9,10,11,12],"disk_formats":["GRVSTAT3","GRVSTAT2","#
+                + #""GRVRECS2","GRVMARK1","GRVNEWF1","GRVKEYS1"],"backup_formats":["grepvine-backup 1"]}"#
                 + "\n")
     }
 

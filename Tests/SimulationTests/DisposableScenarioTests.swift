@@ -370,7 +370,7 @@ struct DisposableScenarioTests {
             SimulationPlan(seed: $0).splitsCache && SimulationPlan(seed: $0).nodes == 5
         }
         #expect(
-            SeedSearch.detects(.renewedLease, lastFoundAt: 2339, among: seeds) {
+            SeedSearch.detects(.renewedLease, lastFoundAt: 1043, among: seeds) {
                 $0.contains("stale read")
             })
     }

@@ -75,7 +75,7 @@ struct FollowerScenarioTests {
         "the simulator detects a feed that repeats or misses changes, or has a needless gap",
         arguments: [
             (.forgottenDeliveries, "in one stream", 2), (.droppedLateChanges, "missed", 22),
-            (.silentGaps, "missed", 12), (.needlessGaps, "needless gap", 16),
+            (.silentGaps, "missed", 16), (.needlessGaps, "needless gap", 16),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64

@@ -91,7 +91,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects an MSET that writes its keys separately")
     func findsSeparateWrites() {
         #expect(
-            Self.finds(.separateWrites, "written together", lastFoundAt: 201) {
+            Self.finds(.separateWrites, "written together", lastFoundAt: 63) {
                 $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
             })
     }
@@ -99,7 +99,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a FLUSHDB that lists the keys on one owner (C8)")
     func findsSingleOwnerListings() {
         #expect(
-            Self.finds(.singleOwnerListings, "survived FLUSHDB", lastFoundAt: 63) {
+            Self.finds(.singleOwnerListings, "survived FLUSHDB", lastFoundAt: 335) {
                 $0.flushesDatabases && $0.nodes >= 3
             })
     }

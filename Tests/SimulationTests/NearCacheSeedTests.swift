@@ -28,7 +28,7 @@ struct NearCacheSeedTests {
         "the simulator detects a near cache that is too stale or keeps nothing",
         arguments: [
             (.lostInvalidations, "and the bound is", 6),
-            (.confirmationsOnArrival, "and the bound is", 108),
+            (.confirmationsOnArrival, "and the bound is", 22),
             (.cachedOwnWrites, "the client itself has seen", 4),
             (.needlessInvalidations, "] after the faults", 4),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])

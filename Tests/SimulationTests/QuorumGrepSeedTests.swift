@@ -21,7 +21,7 @@ struct QuorumGrepSeedTests {
     @Test("the simulator detects queries that one owner answers without a read barrier")
     func findsPlantedBug() {
         #expect(
-            SeedSearch.detects(.unvouchedQueries, lastFoundAt: 19, among: Self.seeds) {
+            SeedSearch.detects(.unvouchedQueries, lastFoundAt: 10, among: Self.seeds) {
                 $0.contains("(G5)")
             })
     }

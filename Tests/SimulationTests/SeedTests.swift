@@ -40,8 +40,8 @@ struct SeedTests {
     @Test(
         "the simulator detects each planted bug", .long,
         arguments: [
-            (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 7),
-            (.ageBasedPurge, 2), (.replayAfterPurge, 39),
+            (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 9),
+            (.ageBasedPurge, 2), (.replayAfterPurge, 20),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
@@ -54,7 +54,7 @@ struct SeedTests {
 
     @Test("the simulator detects a command applied twice after its proposer fails (C6)", .long)
     func findsRepeatedCommands() {
-        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 4, among: 1...200))
+        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 22, among: 1...200))
     }
 
     @Test("multi-key transactions stay atomic when nodes crash (C13)", .long)
@@ -76,7 +76,7 @@ struct SeedTests {
     func findsPartialTransactions() {
         let seeds = stride(from: 6 as UInt64, to: 600, by: 6)
         #expect(
-            SeedSearch.detects(.partialTransactions, lastFoundAt: 102, among: seeds) {
+            SeedSearch.detects(.partialTransactions, lastFoundAt: 210, among: seeds) {
                 $0.hasPrefix("ledger")
             })
     }
@@ -93,13 +93,13 @@ struct SeedTests {
     @Test("the simulator detects a reply sent before its record is persisted (D1)", .long)
     func findsRepliesBeforePersist() {
         let seeds = stride(from: 7 as UInt64, to: 200, by: 12)
-        #expect(SeedSearch.detects(.repliesBeforePersist, lastFoundAt: 103, among: seeds))
+        #expect(SeedSearch.detects(.repliesBeforePersist, lastFoundAt: 43, among: seeds))
     }
 
     @Test("the simulator detects a search on an owner below the minimum version (G4)", .long)
     func findsStaleSearches() {
         #expect(
-            SeedSearch.detects(.staleSearches, lastFoundAt: 3, among: 1...100) {
+            SeedSearch.detects(.staleSearches, lastFoundAt: 19, among: 1...100) {
                 $0.contains("older than") || $0.contains("lost write")
             })
     }

@@ -160,8 +160,10 @@ struct TombstoneGCScenarioTests {
         #expect(scenario.simulator.checker.violations == [])
     }
 
-    @Test("an in-flight write holds the watermark back until it finishes (T1)")
-    func watermark() throws {
+    @Test(
+        "an in-flight write holds the watermark back until it finishes (T1)",
+        arguments: [true, false])
+    func watermark(isAcknowledged: Bool) throws {
         let scenario = try Self.scenario()
         let coordinator = scenario.simulator.machines[scenario.nonOwner]
         func distance() throws -> Duration {
@@ -170,12 +172,15 @@ struct TombstoneGCScenarioTests {
             return now.wall - (try #require(watermark)).wall
         }
         #expect(try distance() <= .zero)
-        scenario.simulator.network.block(from: scenario.nonOwner, to: scenario.owners[1])
+        for owner in scenario.owners.suffix(isAcknowledged ? 1 : 2) {
+            scenario.simulator.network.block(from: scenario.nonOwner, to: owner)
+        }
         scenario.call(.set(value: [1], expiry: nil), at: scenario.nonOwner)
-        scenario.advance(2_000)
-        // The write is acknowledged, but one owner still lacks it.
-        #expect(scenario.simulator.checker.succeeded == 1)
-        #expect(try distance() > .milliseconds(1_500))
+        // An acknowledged write becomes a hint once the owner that lacks it is lagging.
+        let wait: Int64 = isAcknowledged ? 100 : 2_000
+        scenario.advance(wait)
+        #expect(scenario.simulator.checker.succeeded == (isAcknowledged ? 1 : 0))
+        #expect(try distance() > .milliseconds(wait * 3 / 4))
         scenario.simulator.endFaults()
         scenario.advance(3_000)
         #expect(try distance() <= .zero)

@@ -47,7 +47,7 @@ struct TopologySeedTests {
 
     @Test("the simulator detects a move that hides an outcome while it drops an owner (M8)")
     func findsHiddenOutcome() {
-        let seeds = Self.seeds(12) { $1.scenario == .plannedInCache && $1.founders == 3 }
+        let seeds = Self.seeds(60) { $1.scenario == .plannedInCache && $1.founders == 3 }
         #expect(
             SeedSearch.detects(.earlyHistoryStart, lastFoundAt: 419, among: seeds) {
                 $0.contains("without a fault (M8)")

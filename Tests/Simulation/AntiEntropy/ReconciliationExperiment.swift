@@ -59,7 +59,7 @@ package final class ReconciliationExperiment {
         simulator.run(until: simulator.now + time.wholeNanoseconds)
     }
 
-    /// Returns the body of a write frame for a new record.
+    /// Returns the body of a `writeBatch` with a new record, whose request ID is not in use.
     private func nextWrite() -> [UInt8] {
         written += 1
         let clock = HybridTimestamp(simulator.wall)
@@ -67,15 +67,20 @@ package final class ReconciliationExperiment {
             key: GrepvineKey("entry:\(written)"),
             version: GrepvineVersion(clock: clock, origin: UInt64(written)),
             value: Array("value \(random.next())".utf8))
-        return WriteMessage.encoded(with: record.encoded())
+        let noTerms: UInt8 = 0
+        return UInt64.zero.wireBytes + [noTerms] + record.encoded()
     }
 
-    /// Delivers a write to one replica from an unknown coordinator, so that the reply is discarded.
+    /// Delivers a write to one replica in the name of the other, which ignores the reply.
     private func write(_ body: [UInt8], at machine: Int) {
-        let header = FrameHeader(kind: FrameKind.write.rawValue, requestID: 1)
+        guard let sender = simulator.machines[1 - machine].process?.node else {
+            fatalError("both replicas run")
+        }
+        let header = FrameHeader(
+            kind: PeerMessageKind.writeBatch.rawValue, requestID: 0, epoch: sender.context.epoch)
         simulator.drive(machine) { node, now in
             body.withUnsafeBytes {
-                node.handle(.frame(header, body: $0, from: NodeID(high: 9, low: 9)), at: now)
+                node.handle(.frame(header, body: $0, from: sender.context.id), at: now)
             }
         }
     }
