@@ -17,6 +17,8 @@ package final class MemorySegment: @unchecked Sendable {
     /// The mapped bytes before `base`.
     private let lead: Int
     private let memoMapping = AtomicLazyReference<MemorySegment>()
+    /// Set before `memoMapping`, whose `load` is not specialised and too slow for each overwrite.
+    private let mayHaveMemo: Atomic<Bool> = Atomic(false)
 
     /// Zero bytes reserved after the last record, so that a SIMD load never reads past the mapping.
     package static let padding = 64
@@ -88,11 +90,14 @@ package final class MemorySegment: @unchecked Sendable {
     }
 
     /// The segment's memo, if a search has made one.
-    var memo: RecordMemo? { memoMapping.load().map(RecordMemo.init) }
+    var memo: RecordMemo? {
+        mayHaveMemo.load(ordering: .acquiring) ? memoMapping.load().map(RecordMemo.init) : nil
+    }
 
     func makeMemo() -> RecordMemo? {
         if let memo { return memo }
         guard MappingBudget.current.allows(.search) else { return nil }
+        mayHaveMemo.store(true, ordering: .releasing)
         return MemorySegment(bytes: RecordMemo.size(forSegmentOf: footprint), usesHugePages: false)
             .map { RecordMemo(mapping: memoMapping.storeIfNil($0)) }
     }
