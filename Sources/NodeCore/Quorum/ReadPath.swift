@@ -97,7 +97,7 @@ package struct ReadPath: ~Copyable {
         }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
-        start(read, key, prepare: nil, defersLocalRead: true, context, replica)
+        start(consume read, key, prepare: nil, defersLocalRead: true, context, replica)
         return true
     }
 
@@ -244,7 +244,7 @@ package struct ReadPath: ~Copyable {
         if queue.oldest == nil { nextHedge = .distantFuture }
         let partition = read.hash.partition
         let isLocalOwner = context.isOwner(of: partition)
-        let position = queue.append(read, size: key.count)
+        let position = queue.append(consume read, size: key.count)
         queue.bytes(at: position).copyMemory(from: key)
         if !isLocalOwner, valueSizeEstimate > Self.maxSmallValueSize {
             hold(valueSizeEstimate, at: position)
@@ -456,8 +456,9 @@ package struct ReadPath: ~Copyable {
         _ status: ReplicaReadStatus, _ record: RecordView?, from peer: Int?, at position: Position,
         _ context: NodeContext
     ) -> QuorumRead.Progress {
+        let partition = queue[position].hash.partition
         guard context.now.instant < queue[position].deadline, let peer,
-            let index = context.routes.preference(ofPeer: peer, in: queue[position].hash.partition),
+            let index = context.routes.preference(ofPeer: peer, in: partition),
             // The result of a client's read at an owner is the local record; see `foreignResults`.
             !queue[position].defersLocalRead || queue[position].quorum.missingReplies > 1
         else { return .disputed }
@@ -521,7 +522,7 @@ package struct ReadPath: ~Copyable {
             "a read returns a value whose version the other owners have not confirmed")
         let id = queue[position].request
         let hash = queue[position].hash
-        let mayBeStale = queue[position].quorum.mayBeStale
+        let mayBeStale = queue[position].quorum.level == .one && queue[position].quorum.mayBeStale
         let command = queue[position].command.map { commands.take($0) }
         if found == nil {
             replica.countMiss(hash, context)

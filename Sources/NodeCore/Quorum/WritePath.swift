@@ -131,7 +131,7 @@ package struct WritePath: ~Copyable {
         var write = Self.plainWrite(
             of: source.version, hash, .new, level, until: context.operationDeadline, context)
         write.request = id
-        begin(write, source, context, replica)
+        begin(consume write, source, context, replica)
         return .started
     }
 
@@ -343,7 +343,7 @@ package struct WritePath: ~Copyable {
             return send(id, to: owners, isFirst: true, delta: delta, context, replica)
         }
         let partition = queue[position].hash.partition
-        let owners = queue[position].quorum.owners
+        let owners = context.routes.ownerCount(of: partition)
         let isLocalOwner = context.isOwner(of: partition)
         let storesFirst = isLocalOwner && !queue[position].quorum.isLocalWriteDeferred
         var skipped: UInt16 = 0
@@ -524,10 +524,10 @@ package struct WritePath: ~Copyable {
         _ reply: WriteCoordinator.Reply, _ position: Position, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        let partition = queue[position].hash.partition
         guard !queue[position].quorum.hasCoordinator,
             let step = count(
-                reply, at: context.routes.ownPreference(in: queue[position].hash.partition),
-                for: position, context)
+                reply, at: context.routes.ownPreference(in: partition), for: position, context)
         else {
             return decide(reply, of: queue.id(at: position), from: context.id, context, replica)
         }

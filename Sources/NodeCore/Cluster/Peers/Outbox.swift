@@ -67,7 +67,24 @@ package final class Outbox {
     /// because one that overtook its prepare would be lost.
     ///
     /// - Returns: Nil if the item does not fit, and is left to the request's retry.
+    @inline(__always)
     func beginItem(_ header: @autoclosure () -> FrameHeader, _ kind: UInt8, _ id: UInt64, size: Int)
+        -> ItemWriter?
+    {
+        joinOpenFrame(kind, id, size: size) ?? beginFrame(header(), kind, id, size: size)
+    }
+
+    /// Returns nil unless the open frame is of this kind, and takes the item.
+    private func joinOpenFrame(_ kind: UInt8, _ id: UInt64, size: Int) -> ItemWriter? {
+        guard let (open, mark) = openFrame, open.kind == kind, fits(8 + size),
+            max(count - mark, size) <= Self.maxBatchFrameSize
+        else { return nil }
+        return frames.beginItem(id, size: size)
+    }
+
+    /// Begins an item in a new frame, or in a side frame.
+    @inline(never)
+    private func beginFrame(_ header: FrameHeader, _ kind: UInt8, _ id: UInt64, size: Int)
         -> ItemWriter?
     {
         guard fits(8 + size) else {
@@ -82,19 +99,19 @@ package final class Outbox {
         {
             closeFrame()
         }
-        if openFrame == nil { openFrame = (stamp(header(), id), frames.beginFrame()) }
+        if openFrame == nil { openFrame = (stamp(header, id), frames.beginFrame()) }
         guard openFrame?.header.kind == kind else { return beginSideItem(header, kind, id, size) }
         return frames.beginItem(id, size: size)
     }
 
     private func beginSideItem(
-        _ header: () -> FrameHeader, _ kind: UInt8, _ id: UInt64, _ size: Int
+        _ header: FrameHeader, _ kind: UInt8, _ id: UInt64, _ size: Int
     ) -> ItemWriter {
         let index = sideFrames.firstIndex { $0.header.kind == kind } ?? sideFrames.count
-        if index == sideFrames.count { sideFrames.append(SideFrame(header())) }
+        if index == sideFrames.count { sideFrames.append(SideFrame(header)) }
         let frame = sideFrames[index]
         if frame.body.isEmpty {
-            frame.header = stamp(header(), id)
+            frame.header = stamp(header, id)
             sideBytes += FrameHeader.size
         }
         sideBytes += 8 + size
