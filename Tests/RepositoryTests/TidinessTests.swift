@@ -41,10 +41,7 @@ struct TidinessTests {
                 file.path.split(separator: "/").last
             }
         }
-        #expect(
-            names.sorted() == [
-                "NearCacheTable.swift", "Node+Context.swift", "RequestQueue.swift",
-            ])
+        #expect(names.sorted() == ["NearCacheTable.swift", "Node+Context.swift"])
     }
 
     @Test("no line joins statements through a tuple, except for a swap")

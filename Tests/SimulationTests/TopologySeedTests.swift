@@ -49,7 +49,7 @@ struct TopologySeedTests {
     func findsHiddenOutcome() {
         let seeds = Self.seeds(60) { $1.scenario == .plannedInCache && $1.founders == 3 }
         #expect(
-            SeedSearch.detects(.earlyHistoryStart, lastFoundAt: 419, among: seeds) {
+            SeedSearch.detects(.earlyHistoryStart, lastFoundAt: 2687, among: seeds) {
                 $0.contains("without a fault (M8)")
             })
     }
@@ -76,7 +76,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in removals",
         arguments: [
-            (.forgottenRemovals, .removeTwo(inTurn: false), 228),
+            (.forgottenRemovals, .removeTwo(inTurn: false), 48),
             (.forgottenRemovals, .removeTwo(inTurn: true), 28),
             (.forgottenRemovals, .removeBesideAbsentMember, 2), (.countedIsolation, .outage, 105),
         ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step, UInt64)])
@@ -90,7 +90,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 273), (.singleSource, 51), (.undrainedPromises, 500),
+            (.uncheckedEpochs, 49), (.singleSource, 117), (.undrainedPromises, 207),
             (.nodeWideHistory, 20), (.keptPartitions, 23),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
