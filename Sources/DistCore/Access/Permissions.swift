@@ -2,7 +2,7 @@
 package final class Permissions: Sendable {
     package let selectors: [Selector]
     package let isUnrestricted: Bool
-    /// The keys on which a plain GET and a plain SET are allowed, for a check without an `Operation`.
+    /// The keys on which a plain GET and a plain SET are allowed without an `Operation`.
     package let gettable: KeyScope
     package let settable: KeyScope
 

@@ -16,7 +16,7 @@ package struct QuorumRead: Sendable {
     /// The most owners whose replies are counted without a coordinator.
     package static let maxCountedOwners = UInt16.bitWidth
 
-    /// What the counted replies say.
+    /// The version and state on which the counted replies agree.
     package private(set) var status = ReplicaReadStatus.absent()
     /// The range of the replies' stable points, if the last reply differs from the earlier ones.
     private var otherStablePoints: (lowest: HybridTimestamp, highest: HybridTimestamp)?

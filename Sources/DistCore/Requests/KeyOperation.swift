@@ -1,8 +1,7 @@
-/// What an `AtomicCommand` asks of its key: a Redis command, or one of Grepvine's own operations.
+/// The kind of an `AtomicCommand`: a Redis command, a script, or an internal operation.
 ///
-/// The raw value is the tag that stands for the operation in a frame, in the place of a command's
-/// name. No Redis command begins with a space or a dot, and no table of commands has these tags, so
-/// neither a Redis client nor a script can name one.
+/// The raw value is the tag that a frame has in the place of a command's name. The tags of internal
+/// operations are in no command table, so neither a Redis client nor a script can call them.
 package enum KeyOperation: String, CaseIterable, Sendable {
     /// The first argument is the name of a Redis command.
     case redis = "?"
@@ -57,7 +56,7 @@ package enum KeyOperation: String, CaseIterable, Sendable {
     /// Decodes the tag of a command.
     init(of arguments: ArgumentVector) {
         let id = arguments.id
-        // Most commands are told from the tags by their first letter.
+        // Redis commands begin with a letter, and the tags of internal operations do not.
         guard arguments.firstByte ?? 0 < UInt8(ascii: "A") else {
             self = id == Self.scriptID ? .script : .redis
             return

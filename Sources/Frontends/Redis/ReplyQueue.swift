@@ -42,10 +42,10 @@ struct ReplyQueue: ~Copyable {
     /// The result of one request. Large results are boxed to keep `Part` small.
     enum PartResult {
         indirect case response(Response)
-        /// The result of a read in `ConnectionReplies`: the offset of its record in the queue's buffer, or nil
-        /// if the key does not exist.
+        /// The result of a plain read: the offset of its record in the queue's buffer, or nil if the
+        /// key does not exist.
         case fetched(offset: Int32?)
-        /// The result of a read in `ConnectionReplies` of a large value.
+        /// The result of a plain read of a large value.
         case retained(RetainedRecord)
         /// The result of a key scan or count.
         indirect case page(KeyspaceQueryResult)
@@ -221,7 +221,7 @@ struct ReplyQueue: ~Copyable {
         return true
     }
 
-    /// Stores the result of a read in `ConnectionReplies`. Returns false if request `number` is not waiting for
+    /// Stores the result of a plain read. Returns false if request `number` is not waiting for
     /// one.
     ///
     /// - Parameter record: Nil if the key does not exist.
@@ -240,12 +240,12 @@ struct ReplyQueue: ~Copyable {
         return true
     }
 
-    /// Stores the result of a read in `ConnectionReplies` of a large value, without copying it.
+    /// Stores the result of a plain read of a large value, without copying it.
     mutating func receive(retained record: RetainedRecord, _ number: UInt64) -> Bool {
         receive(.retained(record), size: record.view.valueLength, number)
     }
 
-    /// Whether the request at `position` has the result of a read in `ConnectionReplies`.
+    /// Whether the request at `position` has the result of a plain read.
     func isFetched(at position: Int) -> Bool {
         switch parts[head + position].result {
         case .fetched, .retained: true

@@ -39,8 +39,8 @@ package struct PendingWrite {
     var startedAt: Instant
     /// The relative expiry, if one was requested. It counts from the version's timestamp.
     var ttl: Duration?
-    /// What the owners are told about the write. Its `base` lasts until an owner is known to have
-    /// accepted it (rule C14).
+    /// The conditions that are sent with the record. `base` is cleared once an owner has accepted
+    /// the write (rule C14).
     var terms = WriteTerms()
     /// The index in `WritePath.purposes`, until the outcome is reported.
     var purpose: SlotArray<Purpose>.Index?

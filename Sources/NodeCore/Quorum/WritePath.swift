@@ -12,7 +12,7 @@ import GrepvineTransport
 package struct WritePath: ~Copyable {
     private typealias Position = RequestQueue<PendingWrite>.Position
 
-    /// What has become of a SET that a front end has passed on.
+    /// The result of `beginSet`.
     package enum SetResult {
         /// The reply will come through `ClientReplies`.
         case started

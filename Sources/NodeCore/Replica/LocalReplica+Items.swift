@@ -36,7 +36,7 @@ struct ItemSender {
     }
 }
 
-/// An owner's side of a quorum: it serves one read or write, whoever coordinates it.
+/// Serves one read or write of a quorum request, for this node, a peer or a client.
 extension LocalReplica {
     /// Checks and merges a write that another node or a client coordinates.
     @inline(__always)

@@ -24,8 +24,7 @@ package struct Caller {
     /// Whether the caller has all rights and no limits, so that no check can fail.
     package private(set) var isUnrestricted = false
     /// The rights under which a plain GET or SET certainly passes `Node.authorize`: none if the
-    /// account has a request limit. For other keys, a front end calls `authorize`, which makes
-    /// that call.
+    /// account has a request limit. For other keys, a front end calls `authorize`.
     package private(set) var plainAccess = Permissions.none
     private(set) var proof = Proof.none
     /// The requests that the account may still make; nil if there is no limit.
