@@ -46,14 +46,12 @@ extension RecordStore {
             if item.use == .write { table.counters.prefetchDigest(item.hash) }
             guard let found = table.index.likelyAddress(item.hash) else { continue }
             table.segments.bases.prefetchHeader(at: found)
-            if item.use != .version { grepvine_prefetch(table.segments.bases.pointer(found) + 111) }
-            if item.use == .write {
-                table.segments.prefetchDeadBit(of: found)
-            } else if item.use != .version, savedBytes > 0 {
-                // Unlike a copy, decompression waits for one cache line after the other.
-                for line in 1...3 {
-                    grepvine_prefetch(table.segments.bases.pointer(found) + 111 + 64 * line)
-                }
+            guard item.use != .version else { continue }
+            if item.use == .write { table.segments.prefetchDeadBit(of: found) }
+            // Unlike a copy, decompression waits for one cache line after the other.
+            let lines: Int = item.use == .write ? 1 : savedBytes > 0 ? 4 : 2
+            for line in 0..<lines {
+                grepvine_prefetch(table.segments.bases.pointer(found) + 111 + 64 * line)
             }
         }
     }

@@ -57,16 +57,18 @@ struct QuorumTallyTests {
         var eager = ReadCoordinator(owners: preferred, level: level)
         var pending = eager.start()
         var held: Record?
+        var lazy: ReadCoordinator?
         func index(_ request: ReadCoordinator.ReplicaRequest) throws -> Int {
             try #require(owners.firstIndex(of: request.owner))
         }
         for request in pending { tally.ask(try index(request), forValue: request.wantsValue) }
         let usual = Int(random.next() % 6)
         while !pending.isEmpty {
-            try #require(tally.canHedge == eager.canHedge)
+            try #require((lazy?.canHedge ?? tally.canHedge) == eager.canHedge)
             if random.next() % 10 == 0, let hedge = eager.hedge() {
-                if tally.hasCoordinator {
-                    try #require(tally.update { $0.hedge() } == hedge)
+                if lazy != nil {
+                    let request = lazy?.hedge()
+                    try #require(request == hedge)
                 } else {
                     try #require(hedge.wantsValue == !tally.hasValue)
                     tally.ask(try index(hedge), forValue: hedge.wantsValue)
@@ -86,8 +88,10 @@ struct QuorumTallyTests {
                 step = .wait
             case .agreed: step = .finish(tally.status.outcome(with: held ?? reply.record))
             case .disputed:
-                tally.createCoordinator(owners: owners, preferred: preferred, value: held)
-                step = tally.update { $0.receive(reply, from: request.owner) }
+                var coordinator =
+                    lazy ?? tally.handOver(owners: owners, preferred: preferred, value: held)
+                step = coordinator.receive(reply, from: request.owner)
+                lazy = coordinator
             }
             try #require(step == expected)
             switch step {
@@ -95,10 +99,8 @@ struct QuorumTallyTests {
             case .send(let requests): pending += requests
             case .readRepair, .reconcile: return false
             case .finish:
-                try #require(tally.stablePoint == eager.stablePoint)
-                try #require(tally.lowestStablePoint == eager.lowestStablePoint)
-                try #require(tally.mayBeStale == eager.mayBeStale)
-                return !tally.hasCoordinator
+                try #require((lazy?.summary ?? tally.summary) == eager.summary)
+                return lazy == nil
             }
         }
         return false

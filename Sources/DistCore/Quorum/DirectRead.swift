@@ -15,6 +15,8 @@ package struct DirectRead {
     private let key: GrepvineKey
     private let owners: [NodeID]
     private var quorum: QuorumRead
+    /// The coordinator, once the read needs one. The array keeps that large value out of line.
+    private var coordinator: [ReadCoordinator] = []
     /// The value, while it waits for the other owners to confirm its version.
     private var record: Record?
 
@@ -30,11 +32,12 @@ package struct DirectRead {
         } else {
             var coordinator = ReadCoordinator(owners: owners, level: level, atLeast: atLeast)
             _ = coordinator.start()
-            quorum = QuorumRead(coordinator)
+            self.coordinator = [coordinator]
+            quorum = .unused(at: level)
         }
     }
 
-    package var canHedge: Bool { quorum.canHedge }
+    package var canHedge: Bool { coordinator.first?.canHedge ?? quorum.canHedge }
 
     /// Handles the reply of the owner at `index`.
     package mutating func receive(_ reply: ReplicaReadReply, at index: Int) -> Step {
@@ -62,14 +65,19 @@ package struct DirectRead {
 
     /// Returns a request to one more owner, or nil if all were asked (rule R3).
     package mutating func hedge() -> ReadCoordinator.ReplicaRequest? {
-        quorum.createCoordinator(owners: owners, preferred: owners, value: record)
-        return quorum.update { $0.hedge() }
+        createCoordinator()
+        return coordinator[0].hedge()
+    }
+
+    private mutating func createCoordinator() {
+        guard coordinator.isEmpty else { return }
+        coordinator = [quorum.handOver(owners: owners, preferred: owners, value: record)]
     }
 
     @inline(never)
     private mutating func decide(_ event: (inout ReadCoordinator) -> ReadCoordinator.Step) -> Step {
-        quorum.createCoordinator(owners: owners, preferred: owners, value: record)
-        switch quorum.update(event) {
+        createCoordinator()
+        switch event(&coordinator[0]) {
         case .wait: return .wait
         case .send(let requests): return .send(requests)
         case .readRepair, .reconcile: return .fallBack
@@ -80,7 +88,8 @@ package struct DirectRead {
     private func step(for outcome: ReadCoordinator.Outcome) -> Step {
         switch outcome {
         case .value(let record) where record.key == key:
-            .finish(StoredEntry(record, mayBeStale: quorum.mayBeStale))
+            .finish(
+                StoredEntry(record, mayBeStale: coordinator.first?.mayBeStale ?? quorum.mayBeStale))
         case .absent, .tombstone, .expired, .evicted: .finish(nil)
         case .value, .failed: .fallBack
         }

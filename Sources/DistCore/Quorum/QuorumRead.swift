@@ -1,8 +1,8 @@
 /// The tally of one read, for a node or a client that coordinates it.
 ///
 /// While the owners agree, it only sets a bit for each, and its caller keeps the value. At any
-/// other event it gets a `ReadCoordinator`, to which it replays those replies, and which decides
-/// from then on. An owner is named by its index in the list that `createCoordinator` will be given.
+/// other event it hands those replies over to a `ReadCoordinator`, which decides from then on. An
+/// owner is named by its index in the list that `handOver` will be given.
 package struct QuorumRead: Sendable {
     /// The effect of counting a reply.
     package enum Progress: Sendable {
@@ -20,8 +20,6 @@ package struct QuorumRead: Sendable {
     package private(set) var status = ReplicaReadStatus.absent()
     /// The range of the replies' stable points, if the last reply differs from the earlier ones.
     private var otherStablePoints: (lowest: HybridTimestamp, highest: HybridTimestamp)?
-    /// The coordinator, once it exists. The array keeps that large value out of line.
-    private var storage: [ReadCoordinator]?
     private var asked: UInt16 = 0
     private var askedForValue: UInt16 = 0
     private var replied: UInt16 = 0
@@ -34,19 +32,15 @@ package struct QuorumRead: Sendable {
     /// Starts a read whose quorum is a majority, or any other number of all owners. The caller
     /// must `ask` as many as are `missingReplies`, and one of them for the value (rule R1).
     package init(ownerCount: Int, level: GrepvineConsistency) {
-        invariant(
-            (1...Self.maxCountedOwners).contains(ownerCount), "\(ownerCount) owners need more bits")
-        self.ownerCount = UInt8(ownerCount)
-        needed = UInt8(level.required(of: ownerCount))
+        precondition(ownerCount <= Self.maxCountedOwners, "the owners need more bits")
+        self.ownerCount = UInt8(truncatingIfNeeded: ownerCount)
+        needed = UInt8(truncatingIfNeeded: level.required(of: ownerCount))
         self.level = level
     }
 
-    /// Starts a read that has a minimum version, or whose quorum has a rule of its own.
-    package init(_ coordinator: ReadCoordinator) {
-        storage = [coordinator]
-        ownerCount = 0
-        needed = 0
-        level = coordinator.level
+    /// The tally of a read that has a coordinator from the start. It counts no reply.
+    package static func unused(at level: GrepvineConsistency) -> QuorumRead {
+        QuorumRead(ownerCount: 0, level: level)
     }
 
     // MARK: Counting
@@ -79,7 +73,7 @@ package struct QuorumRead: Sendable {
         -> Progress
     {
         // The owners' clocks decide an expiry together.
-        guard storage == nil, awaitsReply(at: index), !reply.isRecovering, reply.state != .expired
+        guard awaitsReply(at: index), !reply.isRecovering, reply.state != .expired
         else { return .disputed }
         let isLast = missingReplies == 1
         if replied != 0,
@@ -122,49 +116,30 @@ package struct QuorumRead: Sendable {
 
     // MARK: The result
 
-    /// See `ReadCoordinator.stablePoint`.
-    package var stablePoint: HybridTimestamp {
-        storage?[0].stablePoint ?? otherStablePoints?.highest ?? status.stablePoint
+    private var stablePoint: HybridTimestamp { otherStablePoints?.highest ?? status.stablePoint }
+
+    package var summary: ReadSummary {
+        ReadSummary(
+            stablePoint: stablePoint,
+            lowestStablePoint: otherStablePoints?.lowest ?? status.stablePoint,
+            mayBeStale: mayBeStale)
     }
 
-    /// See `ReadCoordinator.lowestStablePoint`.
-    package var lowestStablePoint: HybridTimestamp {
-        storage?[0].lowestStablePoint ?? otherStablePoints?.lowest ?? status.stablePoint
-    }
+    package var mayBeStale: Bool { level == .one && ownerCount > 1 }
 
-    /// See `ReadCoordinator.mayBeStale`.
-    package var mayBeStale: Bool { storage?[0].mayBeStale ?? (level == .one && ownerCount > 1) }
+    /// Whether the read has a replica left to ask.
+    package var canHedge: Bool { asked.nonzeroBitCount < ownerCount }
 
-    /// Whether the read is still collecting replies and has a replica left to ask.
-    package var canHedge: Bool { storage?[0].canHedge ?? (asked.nonzeroBitCount < ownerCount) }
-
-    // MARK: Deciding
-
-    package var hasCoordinator: Bool { storage != nil }
-
-    /// The coordinator, which must exist.
-    package var coordinator: ReadCoordinator {
-        guard let storage else { invariantFailure("a read has no coordinator") }
-        return storage[0]
-    }
-
-    /// Changes the coordinator, which must exist.
-    package mutating func update<Result>(_ change: (inout ReadCoordinator) -> Result) -> Result {
-        guard var coordinators = storage.take() else {
-            invariantFailure("a read has no coordinator")
-        }
-        defer { storage = coordinators }
-        return change(&coordinators[0])
-    }
-
-    /// Creates the coordinator from what has been counted, unless it exists.
+    /// Returns a coordinator in the state that the counted replies imply. The tally disputes all
+    /// later replies.
     ///
     /// - Parameters:
     ///   - preferred: The owners in the order in which the coordinator is to ask them.
     ///   - value: The record of the first reply that had one. Without it, it is fetched again.
     @inline(never)
-    package mutating func createCoordinator(owners: [NodeID], preferred: [NodeID], value: Record?) {
-        guard storage == nil else { return }
+    package mutating func handOver(owners: [NodeID], preferred: [NodeID], value: Record?)
+        -> ReadCoordinator
+    {
         invariant(
             owners.count == ownerCount, rule: "M1",
             "a read has counted \(ownerCount) owners, and now has \(owners.count)")
@@ -178,6 +153,24 @@ package struct QuorumRead: Sendable {
             let step = coordinator.receive(reply, from: owners[index])
             invariant(step == .wait, "the counted replies have left a read incomplete")
         }
-        storage = [coordinator]
+        asked = 0
+        return coordinator
+    }
+}
+
+/// What a finished read knows besides its outcome. `ReadCoordinator` describes the members.
+package struct ReadSummary: Equatable, Sendable {
+    package let stablePoint: HybridTimestamp
+    package let lowestStablePoint: HybridTimestamp
+    package let mayBeStale: Bool
+
+    /// The summary of a read that has failed before it asked an owner.
+    package static var unread: ReadSummary { QuorumRead.unused(at: .quorum).summary }
+}
+
+extension ReadCoordinator {
+    package var summary: ReadSummary {
+        ReadSummary(
+            stablePoint: stablePoint, lowestStablePoint: lowestStablePoint, mayBeStale: mayBeStale)
     }
 }

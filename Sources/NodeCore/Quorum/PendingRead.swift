@@ -2,7 +2,8 @@ import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// A read in flight. Its key is its bytes in the `RequestQueue`.
+/// A read in flight. Its key is its bytes in the `RequestQueue`. It holds no reference, so the
+/// compiler reads its fields in place.
 package struct PendingRead {
     /// The reason for a read, which determines how its outcome is handled.
     package enum Purpose {
@@ -64,6 +65,8 @@ package struct PendingRead {
     var bytes = 0
     /// The index in `ReadPath.details`. A Redis connection's read gets one with its coordinator.
     var details: SlotArray<QuorumReadRequest>.Index?
+    /// The index in `ReadPath.coordinators`, once `quorum` no longer counts the replies.
+    var coordinator: SlotArray<ReadCoordinator>.Index?
     /// The index in `ReadPath.commands`, if a Redis connection wants the reply to a command.
     var command: SlotArray<AtomicCommand>.Index?
     /// The index in `ReadPath.values`.

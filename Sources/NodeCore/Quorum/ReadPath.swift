@@ -6,7 +6,7 @@ import GrepvineTransport
 /// The component that coordinates reads. It requests the value from one replica and only versions
 /// from the others, and repairs stale replicas (docs/design/replication.md).
 ///
-/// `start` queues a read and asks the owners, `handleReplies` passes their replies to its
+/// `enqueue` and `askPeers` start a read, `handleReplies` passes their replies to its
 /// `QuorumRead`, and `complete` ends it. The second half of this file serves the reads for which
 /// that tally has needed a coordinator.
 package struct ReadPath: ~Copyable {
@@ -15,6 +15,7 @@ package struct ReadPath: ~Copyable {
     private let inPlace = InPlace()
     private var queue: RequestQueue<PendingRead>
     private var details = SlotArray<QuorumReadRequest>()
+    private var coordinators = SlotArray<ReadCoordinator>()
     private var commands = SlotArray<AtomicCommand>()
     private var values = SlotArray<PendingRead.HeldValue>()
     /// A buffer that is reused for each batch of replies.
@@ -59,6 +60,7 @@ package struct ReadPath: ~Copyable {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         queue.releaseSpareCapacity()
         details.releaseSpareCapacity()
+        coordinators.releaseSpareCapacity()
     }
 
     @inline(__always)
@@ -88,16 +90,16 @@ package struct ReadPath: ~Copyable {
             return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
         }
         guard let quorum = context.quorumRead(in: hash.partition, at: level) else { return false }
-        var read = PendingRead(
-            quorum: quorum, hash: hash, request: id, deadline: context.operationDeadline,
-            startedAt: context.now.instant)
+        let position = enqueue(quorum, key, hash, until: context.operationDeadline, context)
+        queue[position].request = id
         if let command {
-            read.access = command.stringAccess
-            read.command = commands.insert(command)
+            queue[position].access = command.stringAccess
+            queue[position].command = commands.insert(command)
         }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
-        start(consume read, key, prepare: nil, defersLocalRead: true, context, replica)
+        guard askPeers(at: position, prepare: nil, context, replica) else { return true }
+        readDeferredLocalReplica(at: position, context, replica)
         return true
     }
 
@@ -132,38 +134,48 @@ package struct ReadPath: ~Copyable {
         let counted =
             request.atLeast == .zero && request.purpose.owner == nil
             ? context.quorumRead(in: hash.partition, at: request.level) : nil
-        let quorum = counted ?? QuorumRead(Self.coordinator(for: request, hash.partition, context))
-        if let failure = refusal(of: quorum, in: hash.partition, context) {
+        let coordinator =
+            counted == nil ? Self.makeCoordinator(for: request, hash.partition, context) : nil
+        if let failure = refusal(at: request.level, coordinator, in: hash.partition, context) {
             let isOverdue = request.deadline <= context.now.instant
             return report(
-                .failed(failure), of: request, quorum, isOverdue: isOverdue, context, replica)
+                .failed(failure), of: request, .unread, isOverdue: isOverdue, context, replica)
         }
-        let read = PendingRead(
-            quorum: quorum, hash: hash, deadline: request.deadline, startedAt: context.now.instant,
-            details: details.insert(request))
+        let position = request.key.bytes.withUnsafeBytes {
+            enqueue(
+                counted ?? .unused(at: request.level), $0, hash, until: request.deadline, context)
+        }
+        queue[position].details = details.insert(request)
+        if let coordinator {
+            queue[position].coordinator = coordinators.insert(coordinator)
+            return startCoordinator(queue.id(at: position), context, replica)
+        }
+        let isDue = askPeers(at: position, prepare: request.prepare, context, replica)
         // A promise is made at once, and a local copy is known to be current only now.
-        let defersLocalRead = request.ballot == nil && request.localCopy == nil
-        request.key.bytes.withUnsafeBytes {
-            start(
-                read, $0, prepare: request.prepare, defersLocalRead: defersLocalRead, context,
-                replica)
+        let isUrgent = request.ballot != nil || request.localCopy != nil
+        if isDue || isUrgent && queue[position].defersLocalRead {
+            readDeferredLocalReplica(at: position, context, replica)
         }
     }
 
-    /// Removes the reads that need no place in the queue, because a single node's own reply ends
-    /// them, and returns their outcomes. The caller must `begin` the others.
+    /// Removes the reads that need no place in the queue, because this node is the only owner
+    /// of their keys, and returns their outcomes. The caller must `begin` the others.
     package static func finishAtOnce(
         _ reads: inout TransactionReads, _ context: NodeContext, _ replica: LocalReplica
     ) -> [TransactionReads.Result] {
-        guard context.isSoleOwner, reads.projection == nil else { return [] }
+        guard context.routes.maxOwnerCount == 1, reads.projection == nil else { return [] }
         var results: [TransactionReads.Result] = []
         results.reserveCapacity(reads.count)
         let commit = reads.commit
         reads.items.removeAll { item in
             let hash = replica.store.hash(of: item.key)
-            guard var quorum = context.quorumRead(in: hash.partition, at: .quorum) else {
-                return false
-            }
+            // A read may have to wait for another promise.
+            guard
+                context.isSoleOwner
+                    || context.isOwner(of: hash.partition)
+                        && replica.promises.ballot(of: hash) == nil,
+                var quorum = context.quorumRead(in: hash.partition, at: .quorum)
+            else { return false }
             let answer = item.key.bytes.withUnsafeBytes { key in
                 let prepare = item.ballot.map { PaxosPrepareMessage($0, for: commit) }
                 return replica.serve(
@@ -176,14 +188,14 @@ package struct ReadPath: ~Copyable {
                     at: context.routes.ownPreference(in: hash.partition)) == .agreed
             else { return false }
             let outcome = quorum.status.outcome(with: stored?.record(of: item.key))
-            results.append((item.key, quorum.outcome(outcome, removalBound: item.removalBound)))
+            results.append((item.key, outcome.bounded(by: item.removalBound, quorum.summary)))
             return true
         }
         return results
     }
 
     @inline(never)
-    private static func coordinator(
+    private static func makeCoordinator(
         for request: QuorumReadRequest, _ partition: Partition, _ context: NodeContext
     ) -> ReadCoordinator {
         let owners =
@@ -197,13 +209,14 @@ package struct ReadPath: ~Copyable {
     }
 
     private func refusal(
-        of quorum: borrowing QuorumRead, in partition: Partition, _ context: NodeContext
+        at level: GrepvineConsistency, _ coordinator: ReadCoordinator?, in partition: Partition,
+        _ context: NodeContext
     ) -> QuorumFailure? {
         // A read that cannot reach its level fails at once, instead of at its deadline.
-        if quorum.hasCoordinator, case let coordinator = quorum.coordinator,
+        if let coordinator,
             let failure = QuorumFailure.ifUnavailable(
-                owners: coordinator.owners, rule: coordinator.rule, level: quorum.level,
-                local: context.localQuorum(of: partition, at: quorum.level),
+                owners: coordinator.owners, rule: coordinator.rule, level: level,
+                local: context.localQuorum(of: partition, at: level),
                 isLive: { context.isReachable($0) })
         {
             return failure
@@ -215,7 +228,7 @@ package struct ReadPath: ~Copyable {
         else { return nil }
         context.metrics.overloaded += 1
         return .tooManyPending(
-            owners: context.topology?.owners(of: partition).count ?? 0, quorum.level)
+            owners: context.topology?.owners(of: partition).count ?? 0, level)
     }
 
     /// Reads a key at QUORUM for WATCH, and replies with the version that `Transaction.watched`
@@ -232,27 +245,36 @@ package struct ReadPath: ~Copyable {
 
     // MARK: Asking the owners
 
-    /// Queues a read, and sends its first requests.
     @inline(__always)
-    private mutating func start(
-        _ read: consuming PendingRead, _ key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?,
-        defersLocalRead: Bool, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func enqueue(
+        _ quorum: QuorumRead, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        until deadline: Instant, _ context: NodeContext
+    ) -> Position {
         while queue.length > Self.backlogLength, queue.isMostlyVacant, let oldest = queue.oldest {
             setAside(oldest, context)
         }
         if queue.oldest == nil { nextHedge = .distantFuture }
-        let partition = read.hash.partition
-        let isLocalOwner = context.isOwner(of: partition)
-        let position = queue.append(consume read, size: key.count)
+        let position = queue.append(
+            PendingRead(
+                quorum: quorum, hash: hash, deadline: deadline, startedAt: context.now.instant),
+            size: key.count)
         queue.bytes(at: position).copyMemory(from: key)
-        if !isLocalOwner, valueSizeEstimate > Self.maxSmallValueSize {
+        if valueSizeEstimate > Self.maxSmallValueSize, !context.isOwner(of: hash.partition) {
             hold(valueSizeEstimate, at: position)
         }
+        return position
+    }
+
+    /// Sends the first requests of a counted read. Returns whether the local replica is due to be
+    /// read already.
+    @inline(__always)
+    private mutating func askPeers(
+        at position: Position, prepare: PaxosPrepareMessage?, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let partition = queue[position].hash.partition
+        let isLocalOwner = context.isOwner(of: partition)
         let id = queue.id(at: position)
-        guard !queue[position].quorum.hasCoordinator else {
-            return startCoordinator(id, context, replica)
-        }
         queue[position].defersLocalRead = isLocalOwner
         var isSent = true
         /// The highest tail latency among the peers that are asked, in nanoseconds.
@@ -270,13 +292,10 @@ package struct ReadPath: ~Copyable {
         }
         // A request that has not fitted into an outbox is hedged without delay.
         if tailLatency > 0 { scheduleHedge(at: position, after: isSent ? tailLatency : 0, context) }
-        guard isLocalOwner else { return }
         // A local replica that does not count must be replaced at once.
-        if !defersLocalRead || queue[position].quorum.missingReplies == 1
-            || !replica.partitions.countsForQuorum(partition)
-        {
-            readDeferredLocalReplica(at: position, context, replica)
-        }
+        return isLocalOwner
+            && (queue[position].quorum.missingReplies == 1
+                || !replica.partitions.countsForQuorum(partition))
     }
 
     /// Adds a request to the outbox of a peer. Returns false if it definitely will not be sent.
@@ -346,7 +365,7 @@ package struct ReadPath: ~Copyable {
         let id = queue.id(at: position)
         let hash = queue[position].hash
         let request = request(at: position)
-        let isCounted = !queue[position].quorum.hasCoordinator
+        let isCounted = queue[position].coordinator == nil
         let copy = isCounted ? request.localCopy?.version : nil
         let item = ReadItem(
             id: id, key: key(at: position), wantsValue: wantsValue, prepare: request.prepare)
@@ -390,6 +409,17 @@ package struct ReadPath: ~Copyable {
     private func request(at position: Position) -> QuorumReadRequest {
         guard let index = queue[position].details else { invariantFailure("a read has no details") }
         return details[index]
+    }
+
+    private func coordinatorSlot(at position: Position) -> SlotArray<ReadCoordinator>.Index {
+        guard let index = queue[position].coordinator else {
+            invariantFailure("a read has no coordinator")
+        }
+        return index
+    }
+
+    private func coordinator(at position: Position) -> ReadCoordinator {
+        coordinators[coordinatorSlot(at: position)]
     }
 
     // MARK: Replies
@@ -522,7 +552,7 @@ package struct ReadPath: ~Copyable {
             "a read returns a value whose version the other owners have not confirmed")
         let id = queue[position].request
         let hash = queue[position].hash
-        let mayBeStale = queue[position].quorum.level == .one && queue[position].quorum.mayBeStale
+        let mayBeStale = queue[position].quorum.mayBeStale
         let command = queue[position].command.map { commands.take($0) }
         if found == nil {
             replica.countMiss(hash, context)
@@ -569,14 +599,14 @@ package struct ReadPath: ~Copyable {
         invariant(
             quorum.status.state != .value || record?.version == quorum.status.version, rule: "R2",
             "a read returns a value whose version the other owners have not confirmed")
-        report(quorum.status.outcome(with: record), of: request, quorum, context, replica)
+        report(quorum.status.outcome(with: record), of: request, quorum.summary, context, replica)
     }
 
     /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
     /// write that follows, or notifies the requesting component.
     private mutating func report(
         _ outcome: ReadCoordinator.Outcome, of request: QuorumReadRequest,
-        _ quorum: borrowing QuorumRead, isOverdue: Bool = false, _ context: NodeContext,
+        _ summary: ReadSummary, isOverdue: Bool = false, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         var failure: Response?
@@ -588,18 +618,12 @@ package struct ReadPath: ~Copyable {
             failure = .failure(context.failure(for: quorumFailure))
         }
         switch request.purpose {
-        case .get, .trackedGet:
-            guard failure == nil, quorum.hasCoordinator else { break }
-            compareWithLocalRecord(outcome, of: request.key, context, replica)
-        default: break
-        }
-        switch request.purpose {
         case .transaction(_, _, let bound):
-            let outcome = quorum.outcome(outcome, removalBound: bound)
+            let outcome = outcome.bounded(by: bound, summary)
             return context.emit(.readFinished(request.key, request.purpose, outcome))
         // An owner reports the eviction of an old version as absence.
         case .deltaBase where outcome == .absent, .feed where outcome == .absent:
-            let removed = ReadCoordinator.Outcome.evicted(.upperBound(quorum.stablePoint))
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(summary.stablePoint))
             return context.emit(.readFinished(request.key, request.purpose, removed))
         case .atomic, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed,
             .trackedGet:
@@ -608,11 +632,11 @@ package struct ReadPath: ~Copyable {
             if let failure {
                 for reader in client.readers { context.reply(failure, to: reader.id) }
             } else {
-                let isStale = quorum.mayBeStale
+                let isStale = summary.mayBeStale
                 client.reply(with: outcome, of: request.key, mayBeStale: isStale, context, replica)
             }
         case .watch(let id, let earlier):
-            let bound = max(earlier, quorum.lowestStablePoint)
+            let bound = max(earlier, summary.lowestStablePoint)
             context.reply(
                 failure ?? .atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: id)
         case .delete(var client):
@@ -628,11 +652,16 @@ package struct ReadPath: ~Copyable {
     }
 
     private mutating func compareWithLocalRecord(
-        _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, _ context: NodeContext,
+        _ outcome: ReadCoordinator.Outcome, of request: QuorumReadRequest, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard context.isOwner(of: Partition(of: key)) else { return }
-        let local = replica.store.find(key)
+        if case .failed = outcome { return }
+        switch request.purpose {
+        case .get, .trackedGet: break
+        default: return
+        }
+        guard context.isOwner(of: Partition(of: request.key)) else { return }
+        let local = replica.store.find(request.key)
         let isLocal =
             outcome.version.map { $0 == local?.version }
             ?? (local?.isLive(at: context.now.wall) != true)
@@ -650,6 +679,7 @@ package struct ReadPath: ~Copyable {
     @inline(__always)
     private mutating func remove(at position: Position) {
         if let index = queue[position].value { _ = values.take(index) }
+        if let index = queue[position].coordinator { _ = coordinators.take(index) }
         bytesHeld -= queue[position].bytes
         queue.remove(at: position)
         invariant(
@@ -728,8 +758,9 @@ package struct ReadPath: ~Copyable {
         queue[position].hedgeAt = .distantFuture
         let quorum = queue[position].quorum
         let partition = queue[position].hash.partition
-        let next = quorum.hasCoordinator ? nil : context.nextOwner(for: quorum, in: partition)
-        guard quorum.hasCoordinator ? quorum.canHedge : next != nil else { return }
+        let isCounted = queue[position].coordinator == nil
+        let next = isCounted ? context.nextOwner(for: quorum, in: partition) : nil
+        guard isCounted ? next != nil : coordinator(at: position).canHedge else { return }
         // Hedges are limited, because they would add to an overload.
         guard hedgeBudget.tryAcquire() else {
             context.metrics.readHedgesDenied += 1
@@ -737,11 +768,11 @@ package struct ReadPath: ~Copyable {
         }
         context.metrics.readHedges += 1
         queue[position].isTimed = false
-        for peer in awaitedPeers(of: quorum, in: partition, context) {
+        for peer in awaitedPeers(at: position, context) {
             context.peers.all[peer].health.tail.recordSlowReply()
         }
         guard let next else {
-            let request = queue[position].quorum.update { $0.hedge() }
+            let request = coordinators.update(coordinatorSlot(at: position)) { $0.hedge() }
             return send(request.map { [$0] } ?? [], for: id, context, replica)
         }
         let wantsValue = !quorum.hasValue && !queue[position].defersLocalRead
@@ -753,16 +784,14 @@ package struct ReadPath: ~Copyable {
     }
 
     /// Returns the indexes in the peer table of the owners whose replies are outstanding.
-    private func awaitedPeers(
-        of quorum: QuorumRead, in partition: Partition, _ context: NodeContext
-    )
-        -> [Int]
-    {
-        guard !quorum.hasCoordinator else {
-            return quorum.coordinator.outstanding.compactMap {
+    private func awaitedPeers(at position: Position, _ context: NodeContext) -> [Int] {
+        if let index = queue[position].coordinator {
+            return coordinators[index].outstanding.compactMap {
                 context.peers.position(of: $0.owner)
             }
         }
+        let quorum = queue[position].quorum
+        let partition = queue[position].hash.partition
         return (0..<context.routes.ownerCount(of: partition)).compactMap { rotation in
             let owner = context.routes.owner(rotation, of: partition)
             return owner.peer >= 0 && quorum.awaitsReply(at: owner.preference) ? owner.peer : nil
@@ -786,7 +815,7 @@ package struct ReadPath: ~Copyable {
         context.timers.add(
             .read(timer), due: context.now.instant < deadline ? min(deadline, next) : next)
         queue[position].isTimed = false
-        let outstanding = queue[position].quorum.coordinator.outstanding
+        let outstanding = coordinator(at: position).outstanding
         for request in outstanding { context.recordTimeout(of: request.owner) }
         proceed(id, context, replica) { $0.abortOnConflict() }
         proceed(id, context, replica) { $0.hedge().map { .send([$0]) } ?? .wait }
@@ -800,7 +829,7 @@ package struct ReadPath: ~Copyable {
         let deadline = queue[position].deadline
         guard deadline <= context.now.instant else { return false }
         guard case .feed = request(at: position).purpose else { return true }
-        return queue[position].quorum.coordinator.outstanding.allSatisfy {
+        return coordinator(at: position).outstanding.allSatisfy {
             deadline <= context.linkTime(of: $0.owner)
         }
     }
@@ -813,7 +842,7 @@ package struct ReadPath: ~Copyable {
         for id in queue.ids(where: { _ in true }) {
             createCoordinator(for: id, context, replica)
             guard let position = queue.position(of: id),
-                queue[position].quorum.coordinator.outstanding.contains(where: { $0.owner == owner }
+                coordinator(at: position).outstanding.contains(where: { $0.owner == owner }
                 )
             else { continue }
             handleFailure(.unreachable, of: id, from: owner, context, replica)
@@ -833,9 +862,10 @@ package struct ReadPath: ~Copyable {
                 "a read starts with the requests \(requests)")
             return .send(requests)
         }
-        guard let position = queue.position(of: id), queue[position].quorum.canHedge else { return }
-        let peers = awaitedPeers(
-            of: queue[position].quorum, in: queue[position].hash.partition, context)
+        guard let position = queue.position(of: id), coordinator(at: position).canHedge else {
+            return
+        }
+        let peers = awaitedPeers(at: position, context)
         let tailLatency = peers.map { context.peers.all[$0].health.tail.nanoseconds }.max()
         if let tailLatency { scheduleHedge(at: position, after: tailLatency, context) }
     }
@@ -846,14 +876,15 @@ package struct ReadPath: ~Copyable {
     private mutating func createCoordinator(
         for id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let position = queue.position(of: id), !queue[position].quorum.hasCoordinator else {
+        guard let position = queue.position(of: id), queue[position].coordinator == nil else {
             return
         }
         addDetails(at: position)
         let owners = context.topology?.owners(of: queue[position].hash.partition) ?? []
         let value = takeHeldRecord(at: position)
-        queue[position].quorum.createCoordinator(
+        let coordinator = queue[position].quorum.handOver(
             owners: owners, preferred: context.sortedByPreference(owners), value: value)
+        queue[position].coordinator = coordinators.insert(coordinator)
         guard queue[position].defersLocalRead else { return }
         readLocalReplica(at: position, wantsValue: true, mayWait: true, context, replica)
     }
@@ -901,7 +932,7 @@ package struct ReadPath: ~Copyable {
             let request = details[index]
             if case .atomic = request.purpose, request.ballot != nil {
                 details[index].purpose = .atomic(rewrites: true)
-            } else if !queue[position].quorum.mayBeStale, request.purpose.owner == nil,
+            } else if !coordinator(at: position).mayBeStale, request.purpose.owner == nil,
                 !context.isSoleOwner
             {
                 return handleFailure(.refused(.conflict), of: id, from: owner, context, replica)
@@ -934,7 +965,7 @@ package struct ReadPath: ~Copyable {
         after event: (inout ReadCoordinator) -> ReadCoordinator.Step
     ) {
         guard let position = queue.position(of: id) else { return }
-        switch queue[position].quorum.update(event) {
+        switch coordinators.update(coordinatorSlot(at: position), event) {
         case .wait: break
         case .send(let requests): send(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
@@ -955,14 +986,16 @@ package struct ReadPath: ~Copyable {
             proceed(id, context, replica) { $0.abortOnConflict() }
         case .finish(let outcome):
             let isOverdue = isOverdue(at: position, context)
-            let quorum = queue[position].quorum
+            let coordinator = coordinator(at: position)
             let request = takeRequest(at: position)
             // A read under a ballot needs no background repair, because its command is about to
             // rewrite the key.
             if request.ballot == nil {
-                repairInBackground(request.key, quorum.coordinator, context)
+                repairInBackground(request.key, coordinator, context)
             }
-            report(outcome, of: request, quorum, isOverdue: isOverdue, context, replica)
+            compareWithLocalRecord(outcome, of: request, context, replica)
+            report(
+                outcome, of: request, coordinator.summary, isOverdue: isOverdue, context, replica)
         }
     }
 
@@ -1132,16 +1165,14 @@ package struct ReadRepairID: Hashable {
     var ballot: GrepvineVersion?
 }
 
-extension QuorumRead {
+extension ReadCoordinator.Outcome {
     /// Reports an absent key as evicted, if records after the bound have been purged (rule C9).
     @inline(__always)
-    fileprivate func outcome(_ found: ReadCoordinator.Outcome, removalBound: HybridTimestamp?)
-        -> ReadCoordinator.Outcome
-    {
-        guard let removalBound, case .absent = found, stablePoint > removalBound else {
-            return found
+    fileprivate func bounded(by removalBound: HybridTimestamp?, _ read: ReadSummary) -> Self {
+        guard let removalBound, case .absent = self, read.stablePoint > removalBound else {
+            return self
         }
-        return .evicted(.upperBound(stablePoint))
+        return .evicted(.upperBound(read.stablePoint))
     }
 }
 

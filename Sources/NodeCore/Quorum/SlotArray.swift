@@ -27,6 +27,15 @@ struct SlotArray<Element> {
         set { elements[Int(index)] = newValue }
     }
 
+    /// Changes an element in place.
+    mutating func update<Result>(_ index: Index, _ change: (inout Element) -> Result) -> Result {
+        guard var element = elements[Int(index)].take() else {
+            invariantFailure("slot \(index) is empty")
+        }
+        defer { elements[Int(index)] = element }
+        return change(&element)
+    }
+
     /// Frees the storage left by a load spike, once no slot is in use.
     mutating func releaseSpareCapacity() {
         if free.count == elements.count, elements.count > 4096 { self = SlotArray() }
