@@ -46,6 +46,10 @@ package struct TransactionQueue {
     /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
     mutating func add(_ id: TransactionID, keys: [GrepvineKey], weight: Int) {
         invariant(entries[id] == nil, "a transaction is queued once")
+        if keys.count > Self.maxSpare {
+            self.slots.reserveCapacity(self.slots.count + keys.count)
+            lines.reserveCapacity(lines.count + keys.count)
+        }
         let slots = keys.map { join($0, id) }
         let blockedKeys = slots.count { lines[$0].ids.count > 1 }
         entries[id] = Entry(slots: slots, weight: weight, blockedKeys: blockedKeys)
@@ -125,11 +129,12 @@ package struct TransactionQueue {
         } else if entry.weight > Self.maxLightWeight {
             runningWeight -= entry.weight
         }
+        guard !entries.isEmpty || max(lines.count, entries.capacity) <= Self.maxSpare else {
+            self = TransactionQueue()
+            return []
+        }
         let unblocked = entry.slots.compactMap { leave($0, id) }
         for next in unblocked { markReady(next, weight: entries[next]?.weight ?? 0) }
-        if entries.isEmpty, max(lines.count, entries.capacity) > Self.maxSpare {
-            self = TransactionQueue()
-        }
         return unblocked
     }
 
