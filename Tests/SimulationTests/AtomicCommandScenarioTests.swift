@@ -78,7 +78,7 @@ struct AtomicCommandScenarioTests {
     private static func proposer(_ scenario: KeyScenario) throws -> Int {
         try #require(
             scenario.node(scenario.nonOwner) { node in
-                node.context.proposer(of: Partition(of: "k"), node.replica)
+                ProposerChoice(node.context, node.replica).proposer(of: Partition(of: "k"))
             }.flatMap { id in scenario.simulator.machines.firstIndex { $0.id == id } })
     }
 

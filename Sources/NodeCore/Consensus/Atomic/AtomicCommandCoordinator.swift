@@ -56,7 +56,8 @@ package struct AtomicCommandCoordinator: ~Copyable {
         let partition = Partition(of: key)
         let level = queued.command.level
         let now = context.now.instant
-        var target = level == .all ? nil : context.healthyFirstOwner(of: partition, replica)
+        let choice = ProposerChoice(context, replica)
+        var target = level == .all ? nil : choice.healthyFirstOwner(of: partition)
         var queued = queued
         var ownerCount = context.routes.ownerCount(of: partition)
         if target == nil {
@@ -64,14 +65,14 @@ package struct AtomicCommandCoordinator: ~Copyable {
                 let failure = context.failure(for: quorumFailure)
                 return proposer.sendReply(queued.requester, .failure(failure), context)
             }
-            target = context.proposer(of: partition, replica)
+            target = choice.proposer(of: partition)
             ownerCount = context.topology?.owners(of: partition).count ?? 0
         }
         if target == context.id || !queued.mayRunOnAnyOwner {
             queued.needsProposer = true
         } else if !queued.command.mayWrite {
-            target = context.nearestOwner(of: partition, replica) ?? target
-        } else if level == .quorum, context.allowsOnePhase(in: partition, replica),
+            target = choice.nearestOwner(of: partition) ?? target
+        } else if level == .quorum, choice.allowsOnePhase(in: partition),
             !proposer.hasRecentConflict(on: key, context, replica)
         {
             target = context.id
@@ -452,7 +453,8 @@ extension AtomicCommandCoordinator {
         let count = replica.store.expiringInternalKeys
         let limit = systemRecordLimit(context)
         let step = LockStep(command)
-        switch (ComputeCommand(command), step) {
+        let isLease = command.operation == .lease
+        switch (isLease ? ComputeCommand(command) : nil, step) {
         case (.acquire?, _), (_, .acquire?):
             guard count < 2 * limit else {
                 let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
@@ -468,7 +470,6 @@ extension AtomicCommandCoordinator {
         case (_, let step?): command = AtomicCommand(lock: step, name: key)
         default: break
         }
-        let isLease = command.operation == .lease
         let requester =
             isLease ? QueuedCommand.Requester.lease(id, needsToken: needsToken) : .client(id)
         execute(

@@ -69,7 +69,7 @@ package struct FieldExpirySweep {
         defer { hashes[key] = hash }
         hash.lastInspection = context.now.instant
         // Another owner stays due, because it becomes the proposer if that fails.
-        guard context.proposer(of: Partition(of: key), replica) == context.id,
+        guard ProposerChoice(context, replica).proposer(of: Partition(of: key)) == context.id,
             let root = replica.store.original(of: stored).map({ StoredValue($0.record) })
         else { return }
         // Even the largest root leaves something for its chunks.

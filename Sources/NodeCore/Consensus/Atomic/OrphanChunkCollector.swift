@@ -100,7 +100,9 @@ extension OrphanChunkCollector {
         let collection = LocalCollection(key, context, replica)
         // The collection was evicted while this root was being written.
         guard !collection.hasEvictedChunk else { return replica.evictCollection(key) }
-        guard context.proposer(of: Partition(of: key), replica) == context.id else { return }
+        guard ProposerChoice(context, replica).proposer(of: Partition(of: key)) == context.id else {
+            return
+        }
         let names = collection.unreferenced.filter(\.isSuperseded).map(\.name)
         confirmOrphans(names, of: key, context, replica)
     }
@@ -135,7 +137,7 @@ extension OrphanChunkCollector {
         // A writer gets time to finish and to delete its own garbage. Other owners wait longest,
         // because they collect only the chunks that the proposer does not have.
         let inFlight = context.timeouts.operation * 4
-        let isProposer = context.proposer(of: partition, replica) == context.id
+        let isProposer = ProposerChoice(context, replica).proposer(of: partition) == context.id
         var since: [[UInt8]: Instant] = [:]
         var overdue: [[UInt8]] = []
         for (name, isSuperseded) in collection.unreferenced {

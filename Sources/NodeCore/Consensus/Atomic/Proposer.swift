@@ -183,7 +183,7 @@ package struct Proposer: ~Copyable {
         guard copy.isEvaluated, round.result.hasChanged, !round.result.isBelowFence,
             !round.rewrites, round.result.after?.bytes.count ?? 0 <= Self.maxLocalCopySize,
             !queue.hasStalePeer, !queue.needsPromise, round.level == .quorum,
-            context.allowsOnePhase(in: queue.hash.partition, replica),
+            ProposerChoice(context, replica).allowsOnePhase(in: queue.hash.partition),
             !replica.isContended(queue.hash, context)
         else { return false }
         let conflicts = conflicts.count(of: queue.hash, now: context.now.instant)
@@ -330,7 +330,7 @@ package struct Proposer: ~Copyable {
     private func mayAcceptInOnePhase(
         _ queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        context.allowsOnePhase(in: queue.hash.partition, replica)
+        ProposerChoice(context, replica).allowsOnePhase(in: queue.hash.partition)
             && (replica.promises.ballot(of: queue.hash) == queue.round.ballot
                 || context.configuration.plantedBugs.contains(.forgottenPromises))
     }

@@ -202,7 +202,6 @@ extension NodeContext {
     }
 }
 
-/// The choice of proposers and their ballots.
 extension NodeContext {
     /// Advances the clock for a proposer that keeps losing. A prepare waits only for lower ballots,
     /// so a node that is nearer or has a faster clock could otherwise starve it. The lead stays
@@ -212,81 +211,5 @@ extension NodeContext {
         let limit = Duration.milliseconds(50 * min(max(1, conflicts - 3), 4)) + quorumRoundTrip
         let lead = Backoff(from: quorumRoundTrip, to: limit).delay(doublings: 2 * conflicts - 2)
         clock.advance(HybridTimestamp(now.wall + lead))
-    }
-
-    /// Chooses the proposer for a partition: the first reachable owner that has no flaw, as far as
-    /// this node knows. Falls back to a distant owner, then to a recovering and to a slow one.
-    func proposer(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
-        var best: (id: NodeID, penalty: Int)?
-        for owner in topology?.establishedOwners(of: partition) ?? []
-        where isReachable(owner) {
-            let flaws = flaws(ofProposer: owner, partition, replica)
-            if flaws == 0 { return owner }
-            if flaws < best?.penalty ?? .max { best = (owner, flaws) }
-        }
-        return best?.id
-    }
-
-    /// Returns the result of `proposer(of:)` without allocating, if that is the first reachable
-    /// owner and a quorum is reachable.
-    func healthyFirstOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
-        let owners = routes.ownerCount(of: partition)
-        let local = isOwner(of: partition) ? owners - 1 : -1
-        var reachable = 0
-        var first = (preference: Int.max, peer: -1)
-        for position in 0..<owners {
-            let owner = routes.owner(position, of: partition)
-            guard position == local || owner.peer >= 0 && peers.isReachable(at: owner.peer)
-            else { continue }
-            reachable += 1
-            if owner.preference < first.preference { first = (owner.preference, owner.peer) }
-        }
-        guard owners > 0, reachable >= GrepvineConsistency.quorum.required(of: owners) else {
-            return nil
-        }
-        let node = first.peer < 0 ? id : peers.all[first.peer].id
-        return flaws(ofProposer: node, partition, replica) == 0 ? node : nil
-    }
-
-    /// Whether this node and any one other owner are a quorum of the partition, as a one-phase
-    /// round requires (rule C14). No owner may be connected but unresponsive, because it would
-    /// leave every refused round undecided.
-    func allowsOnePhase(in partition: Partition, _ replica: LocalReplica) -> Bool {
-        let owners = routes.ownerCount(of: partition)
-        guard limits.allowsOnePhaseRounds, (2...3).contains(owners), isOwner(of: partition),
-            replica.partitions.countsForQuorum(partition)
-        else { return false }
-        return (0..<owners - 1).allSatisfy { position in
-            let peer = routes.owner(position, of: partition).peer
-            return peer < 0 || !peers.all[peer].health.isAvoided(at: now.instant)
-                || !peers.isReachable(at: peer)
-        }
-    }
-
-    /// The owner that is best placed to evaluate a read: this node, or one in its zone. Nil if
-    /// neither can.
-    func nearestOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
-        if isEstablishedOwner(of: partition), replica.partitions.countsForQuorum(partition) {
-            return id
-        }
-        guard !zone.isEmpty else { return nil }
-        let local = topology?.establishedOwners(of: partition).filter { !isInOtherZone($0) }
-        guard local?.count != topology?.establishedCount(of: partition) else { return nil }
-        return local?.first { isReachable($0) && flaws(ofProposer: $0, partition, replica) < 2 }
-    }
-
-    /// Rates a reachable owner as a proposer: 1 if it is far from every majority, plus 2 if it is
-    /// recovering, plus 4 if its requests time out.
-    private func flaws(
-        ofProposer owner: NodeID, _ partition: Partition, _ replica: LocalReplica
-    ) -> Int {
-        guard owner != id else {
-            return (peers.distance.isDistant ? 1 : 0)
-                + (replica.partitions.countsForQuorum(partition) ? 0 : 2)
-        }
-        guard let peer = peers.position(of: owner) else { return 4 }
-        let isDistant = peers.all[peer].isDistant
-        let isAvoided = peers.all[peer].health.isAvoided(at: now.instant)
-        return (isDistant ? 1 : 0) + (gossip.isRecovering(owner) ? 2 : 0) + (isAvoided ? 4 : 0)
     }
 }
