@@ -52,8 +52,8 @@ extension [UInt8] {
 extension Double {
     /// Parses a finite decimal number without surrounding spaces.
     package init?(decimal text: ArraySlice<UInt8>) {
-        if let integer = Double(digits: text) {
-            self = integer
+        if let number = Double(digits: text) {
+            self = number
             return
         }
         guard (1...512).contains(text.count),
@@ -65,15 +65,25 @@ extension Double {
 
     package init?(decimal text: [UInt8]) { self.init(decimal: text[...]) }
 
-    /// Parses an integer of up to 15 digits, which a `Double` represents exactly.
-    init?(digits: ArraySlice<UInt8>) {
-        guard (1...15).contains(digits.count) else { return nil }
-        var number = 0
-        for digit in digits {
-            guard (48...57).contains(digit) else { return nil }
-            number = number * 10 + Int(digit - 48)
+    /// Parses digits with an optional minus sign and point, if they form an integer below 2^53.
+    init?(digits text: ArraySlice<UInt8>) {
+        guard (1...18).contains(text.count) else { return nil }
+        let isNegative: Bool = text.first == UInt8(ascii: "-")
+        var number: Int = 0
+        var divisor: Int = 0
+        for index in text.startIndex + (isNegative ? 1 : 0)..<text.endIndex {
+            let digit: UInt8 = text[index] &- UInt8(ascii: "0")
+            if digit < 10 {
+                number = number &* 10 &+ Int(digit)
+                divisor &*= 10
+            } else {
+                guard text[index] == UInt8(ascii: "."), divisor == 0 else { return nil }
+                divisor = 1
+            }
         }
-        self = Double(number)
+        guard number < 1 << 53, text[text.endIndex - 1] >= UInt8(ascii: "0") else { return nil }
+        // Both operands are exact, so the quotient is rounded correctly (Clinger, 1990).
+        self = Double(number) / Double(isNegative ? -max(1, divisor) : max(1, divisor))
     }
 }
 
