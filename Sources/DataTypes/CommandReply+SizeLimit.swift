@@ -13,7 +13,7 @@ extension CommandReply {
     /// Throws if the reply is an aggregate that exceeds the limit. RESP adds at least six bytes to
     /// each string.
     func checkSize(_ limit: Int) throws(CommandFailure) {
-        let count = elements.count
+        let count = elementCount
         guard count < 2 || size + 6 * count <= limit else { throw Self.tooLarge(limit) }
     }
 }

@@ -112,8 +112,9 @@ extension CommandReply {
     /// The bytes that the allocations for one nested reply take, apart from its contents.
     fileprivate static let elementOverhead = 80
 
-    /// The approximate memory that the reply takes, in bytes.
+    /// The approximate memory that the reply takes, in bytes. A packed one may yet be unpacked.
     package var footprint: Int {
+        if case .packed = self { return size + elementCount * Self.elementOverhead }
         let nested = elements
         return nested.isEmpty ? size : nested.reduce(0) { $0 + $1.footprint + Self.elementOverhead }
     }

@@ -140,6 +140,7 @@ final class LuaScriptRun {
     private func push(_ reply: CommandReply, _ state: OpaquePointer) {
         if usesRESP3, pushRESP3(reply, state) { return }
         switch reply {
+        case .packed(let packed): push(packed.unpacked, state)
         case .null: lua_pushboolean(state, 0)
         case .integer(let number): lua_pushnumber(state, Double(number))
         case .bytes(let bytes): push(bytes, state)
@@ -165,6 +166,7 @@ final class LuaScriptRun {
 
     /// Pushes a reply whose type differs in RESP3. Returns false for any other reply.
     private func pushRESP3(_ reply: CommandReply, _ state: OpaquePointer) -> Bool {
+        if case .packed = reply { return false }
         let elements = reply.elements
         let pairs = stride(from: 1, to: elements.count, by: 2).lazy.map {
             (elements[$0 - 1], elements[$0])

@@ -12,7 +12,7 @@ extension CommandReply {
         case .integer(let number): return "\(number)"
         case .double(let number): return number.shortestText
         case .bytes(let bytes): return String(decoding: bytes, as: UTF8.self)
-        case .array, .map, .pairs, .streams, .set, .byProtocol:
+        case .array, .map, .pairs, .streams, .set, .packed, .byProtocol:
             let text = elements.map { $0.text(brackets: brackets) }.joined(separator: " ")
             return brackets ? "[\(text)]" : text
         }

@@ -40,7 +40,7 @@ public import GrepvineDistCore
             case .integer(let number): .integer(number)
             case .double(let number): .double(number)
             case .bytes(let bytes): .string(bytes)
-            case .array, .map, .pairs, .streams, .set:
+            case .array, .map, .pairs, .streams, .set, .packed:
                 .array(reply.elements.map { Self($0, isScript: isScript) })
             case .byProtocol(let resp2, _): Self(resp2, isScript: isScript)
             case .error(let text, let code):

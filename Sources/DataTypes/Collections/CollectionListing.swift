@@ -1,53 +1,97 @@
-package import GrepvineDistCore
+import CLines
+import GrepvineDistCore
 
-/// A command that returns every element of a hash or set: HGETALL, HKEYS, HVALS or SMEMBERS.
-///
-/// If the text of the collection has no escapes and no expiry times, the strings of the reply are
-/// ranges of that text, and a front end can encode them without decoding the collection.
-package enum CollectionListing: Sendable {
-    case fieldsAndValues, fields, values, members
+/// The columns of a collection's lines that a command returns. The reply refers to the lines, and
+/// only a column with escapes is decoded.
+enum CollectionListing: Sendable {
+    case names, members, values, fieldsAndValues, membersAndScores
 
-    /// Returns nil for any other command.
-    package init?(_ command: AtomicCommand) {
-        guard command.arguments.count == 1,
-            case .listing(let listing)? = command.definition?.elements
-        else { return nil }
-        self = listing
+    private typealias Codec = CollectionTextCodec
+
+    private var shape: PackedReply.Shape {
+        switch self {
+        case .names, .values: .array
+        case .members: .set
+        case .fieldsAndValues: .map
+        case .membersAndScores: .pairs
+        }
     }
 
-    package var contentType: GrepvineContentType { self == .members ? .set : .hash }
-
-    /// Returns the number of elements; nil if the text has to be decoded.
-    package func elementCount(in text: Span<UInt8>) -> Int? {
-        let tabsPerLine = self == .members ? 0 : 1
-        var lines = 0
-        var tabs = 0
-        for index in text.indices {
-            switch text[index] {
-            case CollectionTextCodec.backslash: return nil
-            case CollectionTextCodec.tab: tabs += 1
-            case CollectionTextCodec.lineFeed:
-                guard tabs == tabsPerLine else { return nil }
-                lines += 1
-                tabs = 0
-            default: break
+    /// - Parameters:
+    ///   - count: The expected number of lines.
+    ///   - now: The time at which expired fields are left out, if there can be any.
+    func reply(
+        from lines: consuming [UInt8], count: Int, isReversed: Bool = false,
+        liveAt now: GrepvineTime? = nil
+    ) -> CommandReply {
+        var text: [UInt8] = consume lines
+        let end: Int = text.count
+        let isPaired: Bool = self == .fieldsAndValues || self == .membersAndScores
+        var strings: [Range<Int>] = []
+        strings.reserveCapacity(isPaired ? 2 * count : count)
+        var index: Int = 0
+        while index < end {
+            let name: Range<Int> = Self.column(in: &text, at: &index, before: end)
+            let value: Range<Int>? = Self.nextColumn(in: &text, at: &index, before: end)
+            var isLive: Bool = true
+            if let expiry = Self.nextColumn(in: &text, at: &index, before: end) {
+                if let now, let time = Int64(decimal: text[expiry]) {
+                    isLive = time > now.milliseconds
+                }
+                while Self.nextColumn(in: &text, at: &index, before: end) != nil {}
+            }
+            index += 1
+            guard isLive else { continue }
+            if self != .values { strings.append(name) }
+            if self == .membersAndScores {
+                strings.append(Self.score(value, in: &text))
+            } else if self == .values || isPaired {
+                strings.append(value ?? 0..<0)
             }
         }
-        return text.isEmpty || text[text.count - 1] == CollectionTextCodec.lineFeed ? lines : nil
+        if isReversed {
+            strings.reverse()
+            for first in stride(from: 0, to: isPaired ? strings.count : 0, by: 2) {
+                strings.swapAt(first, first + 1)
+            }
+        }
+        return .packed(PackedReply(shape, text: text, strings: strings))
     }
 
-    /// Calls `body` with the range of each string of the reply. `elementCount` must have accepted
-    /// the text.
-    package func forEachString(in text: Span<UInt8>, _ body: (Range<Int>) -> Void) {
-        var start = 0
-        for index in text.indices {
-            let byte = text[index]
-            guard byte == CollectionTextCodec.tab || byte == CollectionTextCodec.lineFeed else {
-                continue
-            }
-            let isOmitted = byte == CollectionTextCodec.tab ? self == .values : self == .fields
-            if !isOmitted { body(start..<index) }
-            start = index + 1
+    /// Decodes the column at `index` in place, and moves to the tab or line feed that ends it.
+    @inline(__always)
+    private static func column(in text: inout [UInt8], at index: inout Int, before end: Int)
+        -> Range<Int>
+    {
+        let start: Int = index
+        // The search stays between the offsets, which lie within the text.
+        index = unsafe grepvine_plain_end(text, start, end)
+        guard index < end, text[index] == Codec.backslash else { return start..<index }
+        index = start
+        let decoded: [UInt8] = Codec.column(in: text[..<end], at: &index)
+        text.replaceSubrange(start..<start + decoded.count, with: decoded)
+        return start..<start + decoded.count
+    }
+
+    /// Returns nil at the end of a line.
+    @inline(__always)
+    private static func nextColumn(in text: inout [UInt8], at index: inout Int, before end: Int)
+        -> Range<Int>?
+    {
+        guard index < end, text[index] == Codec.tab else { return nil }
+        index += 1
+        return column(in: &text, at: &index, before: end)
+    }
+
+    /// Returns the place of a score's `shortestText`. A client can upload any other spelling.
+    private static func score(_ column: Range<Int>?, in text: inout [UInt8]) -> Range<Int> {
+        if let column, text.withRawSpan({ Double.isShortestText($0.extracting(column)) }) {
+            return column
         }
+        let score: Double = ScoredMember(CollectionElement([], column.map { Array(text[$0]) }))
+            .score
+        let start: Int = text.count
+        text += score.shortestText.utf8
+        return start..<text.count
     }
 }

@@ -149,10 +149,22 @@ struct TableValue: Sendable {
     }
 
     /// Returns all elements as the text of an unchunked collection.
-    func text() throws(CommandFailure) -> [UInt8] {
+    func text() throws(CommandFailure) -> [UInt8] { try text(0..<count) }
+
+    private func text(_ ranks: Range<Int>) throws(CommandFailure) -> [UInt8] {
+        if ranks.count == count, !isChunked, let onlyText { return onlyText }
         var text: [UInt8] = []
-        try read(0..<count, maxLoadSize: context.maxLoadSize) { text += $0 }
+        try read(ranks, maxLoadSize: context.maxLoadSize) { text += $0 }
         return text
+    }
+
+    /// Returns some columns of the live elements in a range of ranks.
+    func reply(listing columns: CollectionListing, of ranks: Range<Int>, isReversed: Bool = false)
+        throws(CommandFailure) -> CommandReply
+    {
+        columns.reply(
+            from: try text(ranks), count: ranks.count, isReversed: isReversed,
+            liveAt: mayHaveExpiredFields ? context.now : nil)
     }
 
     /// Returns whole chunks with about `count` elements, and the name hash at which to continue.

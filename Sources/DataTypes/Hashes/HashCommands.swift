@@ -47,7 +47,7 @@ extension AtomicCommand {
                 })
         },
         listing("hgetall", "Returns all fields and values of a hash.", .fieldsAndValues),
-        listing("hkeys", "Returns all field names of a hash.", .fields),
+        listing("hkeys", "Returns all field names of a hash.", .names),
         listing("hvals", "Returns all values of a hash.", .values),
         .reads(
             "hlen", 2, "hash", "Returns the number of fields in a hash.", traits: .fast, access: [],

@@ -185,7 +185,7 @@ extension CommandReply {
         case .integer(let count): count > 0
         case .ok, .status, .bytes, .double: true
         case .byProtocol(let reply, _): reply.showsEffect
-        case .array, .map, .pairs, .streams, .set: elements.contains { $0.showsEffect }
+        case .array, .map, .pairs, .streams, .set, .packed: elements.contains { $0.showsEffect }
         }
     }
 }

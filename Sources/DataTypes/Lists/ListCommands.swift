@@ -27,7 +27,7 @@ extension AtomicCommand {
             let list = try ListValue(value, context)
             let indexes = try clampedRange(
                 arguments.integer(1), arguments.integer(2), of: list.count)
-            return .array(try list.elements(indexes).map { .bytes($0.name) })
+            return CollectionListing.names.reply(from: try list.text(indexes), count: indexes.count)
         },
         .reads("lindex", 3, "list", "Returns the list element at an index.") {
             (value, arguments, context) throws(CommandFailure) in

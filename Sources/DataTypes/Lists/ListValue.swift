@@ -65,9 +65,11 @@ struct ListValue: Sendable {
     }
 
     /// Returns all elements as the text of an unchunked list.
-    func text() throws(CommandFailure) -> [UInt8] {
+    func text() throws(CommandFailure) -> [UInt8] { try text(0..<count) }
+
+    func text(_ indexes: Range<Int>) throws(CommandFailure) -> [UInt8] {
         var text: [UInt8] = []
-        try index.read(0..<count, context.chunks, maxLoadSize: context.maxLoadSize) { text += $0 }
+        try index.read(indexes, context.chunks, maxLoadSize: context.maxLoadSize) { text += $0 }
         return text
     }
 

@@ -65,17 +65,11 @@ extension AtomicCommand {
     static func listing(_ name: String, _ summary: String, _ kind: CollectionListing)
         -> CommandDefinition
     {
-        .reads(name, 2, kind.contentType.redisName, summary, elements: .listing(kind)) {
+        let type: GrepvineContentType = kind == .members ? .set : .hash
+        return .reads(name, 2, type.redisName, summary, elements: .listing) {
             (value, _, context) throws(CommandFailure) in
-            let table = try TableValue(value, kind.contentType, context)
-            let all = try table.elements(0..<table.count)
-            switch kind {
-            case .fieldsAndValues:
-                return .map(all.flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
-            case .fields: return .array(all.map { .bytes($0.name) })
-            case .values: return .array(all.map { .bytes($0.value ?? []) })
-            case .members: return .set(all.map { .bytes($0.name) })
-            }
+            let table = try TableValue(value, type, context)
+            return try table.reply(listing: kind, of: 0..<table.count)
         }
     }
 

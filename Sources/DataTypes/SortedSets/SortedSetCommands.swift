@@ -6,7 +6,7 @@ struct ScoredMember: Equatable, Sendable {
     var score: Double
 
     var element: CollectionElement {
-        let integer = score > 0 && score < 1e15 ? Int64(exactly: score) : nil
+        let integer = score > 0 && score < 0x1p53 ? Int64(exactly: score) : nil
         return CollectionElement(member, integer?.decimal ?? Array(score.shortestText.utf8))
     }
 }
@@ -293,9 +293,9 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             let query = try RangeQuery(arguments, by: kind, isReversed: isReversed)
             let set = try TableValue(value, .sortedSet, context)
-            let members = try set.members(query.ranks(in: set))
-            return .members(
-                query.isReversed ? members.reversed() : members, withScores: query.withScores)
+            return try set.reply(
+                listing: query.withScores ? .membersAndScores : .names, of: query.ranks(in: set),
+                isReversed: query.isReversed)
         }
     }
 }

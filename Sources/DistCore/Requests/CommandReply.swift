@@ -16,6 +16,8 @@ package enum CommandReply: Hashable, Sendable {
     case streams([CommandReply])
     /// An unordered set of elements.
     case set([CommandReply])
+    /// An array, set, map or pairs of strings. It equals its unpacked form.
+    indirect case packed(PackedReply)
     case double(Double)
     /// A reply whose content depends on the version of the protocol, as for JSON.NUMINCRBY.
     indirect case byProtocol(resp2: CommandReply, resp3: CommandReply)
@@ -37,8 +39,14 @@ package enum CommandReply: Hashable, Sendable {
             .set(let replies):
             replies
         case .byProtocol(let resp2, let resp3): [resp2, resp3]
+        case .packed(let reply): reply.unpacked.elements
         default: []
         }
+    }
+
+    /// The number of `elements`.
+    package var elementCount: Int {
+        if case .packed(let reply) = self { reply.strings.count } else { elements.count }
     }
 
     /// The total size of the bulk strings and error texts in the reply, in bytes.
@@ -46,8 +54,35 @@ package enum CommandReply: Hashable, Sendable {
         switch self {
         case .ok, .status, .null, .integer, .double: 0
         case .bytes(let bytes): bytes.count
+        case .packed(let reply): reply.size
         case .array, .map, .pairs, .streams, .set, .byProtocol: elements.reduce(0) { $0 + $1.size }
         case .error(let text, _): text.utf8.count
+        }
+    }
+
+    package static func == (left: CommandReply, right: CommandReply) -> Bool {
+        switch (left, right) {
+        case (.packed(let packed), let other), (let other, .packed(let packed)):
+            packed.strings.count == other.elementCount && packed.unpacked == other
+        case (.ok, .ok), (.null, .null): true
+        case (.status(let one), .status(let other)): one == other
+        case (.integer(let one), .integer(let other)): one == other
+        case (.bytes(let one), .bytes(let other)): one == other
+        case (.double(let one), .double(let other)): one == other
+        case (.error(let one, let code), .error(let other, let otherCode)):
+            one == other && code == otherCode
+        case (.array, .array), (.map, .map), (.pairs, .pairs), (.streams, .streams), (.set, .set),
+            (.byProtocol, .byProtocol):
+            left.elements == right.elements
+        default: false
+        }
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        switch self {
+        case .integer(let number): hasher.combine(number)
+        case .bytes(let bytes): hasher.combine(bytes)
+        default: hasher.combine(elements)
         }
     }
 

@@ -138,6 +138,7 @@ struct ReplyEncoder {
         case .double(let number): output.appendDouble(number, version)
         case .byProtocol(let resp2, let resp3):
             return append(version == .two ? resp2 : resp3, version, to: &output)
+        case .packed(let packed): return output.append(packed, version)
         case .array(let replies): output.appendArrayHeader(replies.count)
         case .map(let replies): output.appendMapHeader(replies.count / 2, version)
         case .set(let replies): output.appendSetHeader(replies.count, version)
@@ -252,11 +253,6 @@ extension ReplyEncoder {
     ) {
         switch format {
         case .readCommand(let command, _):
-            if let listing = CollectionListing(command),
-                append(listing, of: value, version, &output)
-            {
-                return
-            }
             append(
                 result(of: command, on: value), nullEncoding: command.nullEncoding, version,
                 to: &output)
@@ -292,27 +288,27 @@ extension ReplyEncoder {
     ) {
         appendString(value?.contentType.isCollection == true ? nil : value, version, to: &output)
     }
+}
 
-    /// Writes a listing directly from the text of the collection. Returns false, without writing,
-    /// if the command has to be evaluated.
-    private func append(
-        _ listing: CollectionListing, of value: FetchedValue?, _ version: RESPVersion,
-        _ output: inout IOBuffer
-    ) -> Bool {
-        let bytes = value?.bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)
-        let buffer = bytes.assumingMemoryBound(to: UInt8.self)
-        let text = buffer.span
-        guard value?.contentType ?? listing.contentType == listing.contentType,
-            let count = listing.elementCount(in: text)
-        else { return false }
-        switch listing {
-        case .fieldsAndValues: output.appendMapHeader(count, version)
-        case .fields, .values: output.appendArrayHeader(count)
-        case .members: output.appendSetHeader(count, version)
+extension IOBuffer {
+    fileprivate mutating func append(_ packed: PackedReply, _ version: RESPVersion) {
+        let count: Int = packed.strings.count
+        let isNested: Bool = packed.shape == .pairs && version == .three
+        switch packed.shape {
+        case .array, .pairs: appendArrayHeader(isNested ? count / 2 : count)
+        case .map: appendMapHeader(count / 2, version)
+        case .set: appendSetHeader(count, version)
         }
-        listing.forEachString(in: text) {
-            output.appendBulk(UnsafeRawBufferPointer(rebasing: bytes[$0]))
+        packed.text.withUnsafeBytes { text in
+            for (index, range) in packed.strings.enumerated() {
+                let string = UnsafeRawBufferPointer(rebasing: text[range])
+                if isNested, index % 2 == 1 {
+                    appendDouble(digits: string)
+                } else {
+                    if isNested { appendArrayHeader(2) }
+                    appendBulk(string)
+                }
+            }
         }
-        return true
     }
 }

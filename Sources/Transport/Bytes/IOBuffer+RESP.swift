@@ -94,6 +94,13 @@ extension IOBuffer {
         }
     }
 
+    /// Appends a double of RESP3, given its `shortestText`.
+    package mutating func appendDouble(digits: UnsafeRawBufferPointer) {
+        append(UInt8(ascii: ","))
+        append(digits)
+        append("\r\n")
+    }
+
     /// Appends human-readable text, such as `INFO` output, as a verbatim string that clients
     /// display without escaping. RESP2 uses a bulk string.
     package mutating func appendVerbatim(_ text: String, _ version: RESPVersion) {

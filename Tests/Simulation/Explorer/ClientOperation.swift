@@ -159,6 +159,7 @@ extension ClientOperation {
             switch reply {
             case .error(let text, _) where text.hasPrefix("WRONGTYPE"): Self.wrongType
             case .array(let replies): .array(replies.map(shortened))
+            case .packed(let packed): packed.unpacked
             default: reply
             }
         }

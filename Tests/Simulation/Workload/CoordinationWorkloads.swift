@@ -199,8 +199,7 @@ extension CommandReply {
     fileprivate var isNumber: Bool { if case .integer = self { true } else { false } }
 
     fileprivate var numbers: [Int] {
-        guard case .array(let elements) = self else { return [] }
-        return elements.compactMap { element in
+        elements.compactMap { element in
             guard case .bytes(let text) = element else { return nil }
             let word = text.split(separator: UInt8(ascii: " ")).last ?? []
             return Int(String(decoding: word, as: UTF8.self))

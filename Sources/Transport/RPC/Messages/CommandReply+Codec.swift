@@ -22,6 +22,7 @@ extension MsgpackWriter {
     package mutating func write(_ reply: CommandReply) {
         writeArray(count: 2)
         switch reply {
+        case .packed(let packed): write(packed)
         case .ok: writeWithoutPayload(.ok)
         case .null: writeWithoutPayload(.null)
         case .integer(let number):
@@ -54,6 +55,19 @@ extension MsgpackWriter {
         write(UInt64(tag.rawValue))
         writeArray(count: replies.count)
         for reply in replies { write(reply) }
+    }
+
+    private mutating func write(_ packed: PackedReply) {
+        let tag: ReplyTag =
+            switch packed.shape {
+            case .array: .array
+            case .set: .set
+            case .map: .map
+            case .pairs: .pairs
+            }
+        write(UInt64(tag.rawValue))
+        writeArray(count: packed.strings.count)
+        for index in packed.strings.indices { write(packed[index]) }
     }
 
     private mutating func writeWithoutPayload(_ tag: ReplyTag) {
