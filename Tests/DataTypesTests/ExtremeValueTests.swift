@@ -27,10 +27,11 @@ struct ExtremeValueTests {
     }
 
     @Test("the estimate of a HyperLogLog with full registers saturates")
-    func fullRegisters() {
+    func fullRegisters() throws {
         var bytes = Array("HYLL".utf8) + [UInt8](repeating: 0, count: 12)
         bytes += [UInt8](repeating: 255, count: 12_288)
-        #expect(HyperLogLog(decoding: bytes)?.estimate == Int64.max)
+        let histogram = try HyperLogLogEncoding.histogram(of: bytes.span.bytes)
+        #expect(HyperLogLog.estimate(histogram) == Int64.max)
     }
 
     @Test("a member that a large sorted set lists twice can be removed")

@@ -69,22 +69,57 @@ struct GeoHyperLogLogLCSTests {
         0x80, 0x42, 0xd7, 0x80, 0x42, 0x12, 0x8c, 0x40, 0xcf, 0x84, 0x43, 0x22,
     ]
 
+    private static func estimate(_ bytes: [UInt8]) -> Int64? {
+        try? HyperLogLog.estimate(HyperLogLogEncoding.histogram(of: bytes.span.bytes))
+    }
+
+    private static func updates(_ elements: [String]) -> [HyperLogLog.Update] {
+        elements.map { HyperLogLog.Update(adding: Array($0.utf8)[...]) }
+    }
+
     @Test("a HyperLogLog uses Redis's encoding and estimates within 2.5 %", .long)
     func hyperLogLog() throws {
-        var estimate = HyperLogLog()
-        let isNew = (0..<10).map { estimate.add(Array("\($0)".utf8)) }
-        #expect(!isNew.contains(false))
-        let again = estimate.add(Array("3".utf8))
-        #expect(!again)
-        #expect(estimate.encoded() == Self.digits)
-        #expect(HyperLogLog(decoding: Self.digits)?.estimate == 10)
-        for count in [1_000, 20_000, 100_000] {
-            var many = HyperLogLog()
-            for number in 0..<count { _ = many.add(Array("element \(number)".utf8)) }
-            #expect(abs(many.estimate - Int64(count)) < Int64(count / 40), "of \(count)")
-            let decoded = try #require(HyperLogLog(decoding: many.encoded()))
-            #expect(decoded.registers == many.registers)
+        var bytes = HyperLogLogEncoding.empty
+        for update in Self.updates((0..<10).map { "\($0)" }) {
+            bytes = try #require(try HyperLogLogEncoding.applying([update], to: bytes))
         }
+        #expect(try HyperLogLogEncoding.applying(Self.updates(["3"]), to: bytes) == nil)
+        #expect(bytes == Self.digits)
+        #expect(Self.estimate(Self.digits) == 10)
+        for count in [1_000, 20_000, 100_000] {
+            let updates = Self.updates((0..<count).map { "element \($0)" })
+            let many = try HyperLogLogEncoding.applying(updates, to: HyperLogLogEncoding.empty)
+            let estimate = try #require(many.flatMap(Self.estimate))
+            #expect(abs(estimate - Int64(count)) < Int64(count / 40), "of \(count)")
+        }
+    }
+
+    @Test(
+        "additions to the stored bytes agree with plain registers", arguments: [1, 2] as [UInt64])
+    func storedBytes(seed: UInt64) throws {
+        var random = SeededGenerator(testSeed: seed)
+        var bytes = HyperLogLogEncoding.empty
+        var registers = [UInt8](repeating: 0, count: HyperLogLog.registerCount)
+        var plain = HyperLogLogEncoding.Union()
+        for step in 0..<16 {
+            let count = step % 2 == 0 ? 1 : 600
+            let updates = Self.updates((0..<count).map { _ in "\(random.next() % 6000)" })
+            let before = registers
+            for update in updates {
+                registers[update.register] = max(registers[update.register], update.value)
+                plain.raise(update.register, to: update.value)
+            }
+            let changed = try HyperLogLogEncoding.applying(updates, to: bytes)
+            try #require((changed != nil) == (registers != before))
+            bytes = changed ?? bytes
+            var histogram = [Int](repeating: 0, count: 64)
+            for value in registers { histogram[Int(value)] += 1 }
+            let counted = try HyperLogLogEncoding.histogram(of: bytes.span.bytes)
+            var decoded = HyperLogLogEncoding.Union()
+            try decoded.merge(bytes.span.bytes)
+            try #require(counted == histogram && bytes == plain.encoded && bytes == decoded.encoded)
+        }
+        #expect(bytes.count == 12_304, "it has become dense")
     }
 
     @Test("PFCOUNT and PFMERGE estimate the union of several keys")
@@ -98,9 +133,9 @@ struct GeoHyperLogLogLCSTests {
     @Test("a truncated or overlong HyperLogLog is rejected")
     func corruptHyperLogLog() {
         for count in Self.digits.indices {
-            #expect(HyperLogLog(decoding: Array(Self.digits.prefix(count))) == nil)
+            #expect(Self.estimate(Array(Self.digits.prefix(count))) == nil)
         }
-        #expect(HyperLogLog(decoding: Self.digits + [0]) == nil)
+        #expect(Self.estimate(Self.digits + [0]) == nil)
     }
 
     @Test(

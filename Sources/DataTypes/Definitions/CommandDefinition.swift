@@ -131,9 +131,12 @@ package final class CommandDefinition: Sendable {
     }
 
     /// Declares a command that reads a part of a string, and needs no copy of the rest.
+    ///
+    /// - Parameter forSeveralKeys: The implementation, if the command takes a list of keys.
     static func readsPart(
         _ name: String, _ arity: Int, _ group: String, _ summary: String,
-        traits: CommandTraits = [], _ read: @escaping AtomicCommand.PartReader
+        traits: CommandTraits = [], forSeveralKeys: TransactionContext.Handler? = nil,
+        _ read: @escaping AtomicCommand.PartReader
     ) -> CommandDefinition {
         let handler: AtomicCommand.Handler = { (value, arguments, context) throws(CommandFailure) in
             guard let value else { return try read(RawSpan(), false, arguments, context) }
@@ -147,9 +150,9 @@ package final class CommandDefinition: Sendable {
             return try read(unsafe bytes.span.bytes, true, arguments, context)
         }
         return CommandDefinition(
-            name, arity, group, summary, keys: KeySpec((1, 1, 1)), write: false, traits: traits,
-            access: (.read, .read), reach: nil, partReader: read, handler: handler,
-            transactionHandler: nil)
+            name, arity, group, summary, keys: KeySpec((1, forSeveralKeys == nil ? 1 : -1, 1)),
+            write: false, traits: traits, access: (.read, .read), reach: nil, partReader: read,
+            handler: handler, transactionHandler: forSeveralKeys)
     }
 
     /// Declares a command that can modify the value of one key. See `reads` for `perKey`.

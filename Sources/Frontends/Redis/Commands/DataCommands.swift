@@ -91,7 +91,9 @@ enum DataCommands {
         let isRandom = definition.elements == .random
         let mayRepeat = isRandom || definition.elements == .values
         return submitting { client, arguments, node in
-            if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: node) {
+            if !definition.isAtomic(arguments: arguments.count)
+                || mayRepeat && hasInflatedReply(arguments, isRandom: isRandom, node: node)
+            {
                 return PendingCommand(Transaction(.command(ArgumentVector(arguments))))
             }
             let command =
