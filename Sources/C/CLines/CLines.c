@@ -23,6 +23,31 @@ ptrdiff_t grepvine_count_byte(const uint8_t *text, ptrdiff_t start, ptrdiff_t en
     return count;
 }
 
+__attribute__((always_inline)) static inline ptrdiff_t count_bits(
+    const uint8_t *bytes, ptrdiff_t length) {
+    ptrdiff_t count = 0, at = 0;
+    for (uint64_t word; at + 8 <= length; at += 8) {
+        memcpy(&word, bytes + at, sizeof word);
+        count += __builtin_popcountll(word);
+    }
+    for (; at < length; at++) count += __builtin_popcount(bytes[at]);
+    return count;
+}
+
+#if defined(__x86_64__)
+__attribute__((target("avx2,popcnt"))) static ptrdiff_t count_bits_avx2(
+    const uint8_t *bytes, ptrdiff_t length) {
+    return count_bits(bytes, length);
+}
+#endif
+
+ptrdiff_t grepvine_count_bits(const void *bytes, ptrdiff_t length) {
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("avx2")) return count_bits_avx2(bytes, length);
+#endif
+    return count_bits(bytes, length);
+}
+
 ptrdiff_t grepvine_skip_lines(
     const uint8_t *text, ptrdiff_t start, ptrdiff_t end, ptrdiff_t count) {
     enum { block = 512 };

@@ -7,6 +7,9 @@
 /// Returns how often `byte` occurs between the offsets `start` and `end`.
 ptrdiff_t grepvine_count_byte(const uint8_t *text, ptrdiff_t start, ptrdiff_t end, uint8_t byte);
 
+/// Returns the number of set bits in `length` bytes. Swift cannot choose POPCNT at run time.
+ptrdiff_t grepvine_count_bits(const void *bytes, ptrdiff_t length);
+
 /// Returns the offset just past `count` lines from `start`, or `end` if there are fewer.
 ptrdiff_t grepvine_skip_lines(const uint8_t *text, ptrdiff_t start, ptrdiff_t end, ptrdiff_t count);
 

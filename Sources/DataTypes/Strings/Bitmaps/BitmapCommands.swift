@@ -1,3 +1,4 @@
+import CLines
 import GrepvineDistCore
 
 extension AtomicCommand {
@@ -267,18 +268,13 @@ extension RawSpan {
     fileprivate func countSetBits(in range: Range<Int>) -> Int {
         let head = range.lowerBound..<min(range.upperBound, (range.lowerBound + 7) / 8 * 8)
         let tail = max(head.upperBound, range.upperBound / 8 * 8)..<range.upperBound
-        var count = (Array(head) + Array(tail)).count { readBits(at: $0, width: 1) == 1 }
-        var index = head.upperBound / 8
-        var end = tail.lowerBound / 8
-        while (end - index) % 8 != 0 {
-            end -= 1
-            count += self[end].nonzeroBitCount
-        }
-        while index < end {
-            count &+= loadUInt64(index).nonzeroBitCount
-            index += 8
-        }
+        let count = (Array(head) + Array(tail)).count { readBits(at: $0, width: 1) == 1 }
+        let middle: RawSpan = extracting(head.upperBound / 8..<tail.lowerBound / 8)
+        // The function reads only these bytes.
         return count
+            + (unsafe middle.withUnsafeBytes {
+                unsafe grepvine_count_bits($0.baseAddress, $0.count)
+            })
     }
 
     fileprivate func firstBit(_ bit: UInt64, in range: Range<Int>) -> Int? {
