@@ -51,6 +51,11 @@ package struct DocumentSchema: Sendable {
     package func apply(to bytes: [UInt8], in range: Range<Int>? = nil) throws(SchemaViolation)
         -> [UInt8]?
     {
-        try SchemaValidator.apply(nodes.count - 1, of: nodes, to: bytes, in: range ?? bytes.indices)
+        guard text != Self.acceptingAll.text else {
+            _ = try JSONReader(document: bytes, in: range, maxDepth: Self.maxDocumentDepth)
+            return nil
+        }
+        return try SchemaValidator.apply(
+            nodes.count - 1, of: nodes, to: bytes, in: range ?? bytes.indices)
     }
 }

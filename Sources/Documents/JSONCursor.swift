@@ -357,10 +357,14 @@ extension JSONCursor {
     /// Appends the rest of a valid text without the whitespace between its tokens.
     mutating func appendTokens(to output: inout [UInt8]) {
         while peek() != 0 {
-            let start = index
-            let first = Unicode.Scalar(byte(at: index))
-            if skip(first), first == "\"" { _ = skipRestOfString() }
-            for position in start..<index { output.append(byte(at: position)) }
+            let start: Int = index
+            repeat {
+                let isString: Bool = byte(at: index) == UInt8(ascii: "\"")
+                index &+= 1
+                if isString { _ = skipRestOfString() }
+            } while byte(at: index) > 0x20
+            unsafe output += UnsafeRawBufferPointer(
+                start: base.unsafelyUnwrapped + start, count: min(index, count) - start)
         }
     }
 

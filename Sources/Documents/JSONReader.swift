@@ -1,3 +1,5 @@
+import CVectors
+
 /// The values of one JSON text (RFC 8259), in document order. `JSONCursor` checks the whole text
 /// first, so no later call can fail.
 ///
@@ -147,13 +149,37 @@ extension JSONReader {
     init(document bytes: [UInt8], in text: Range<Int>? = nil, maxDepth: Int)
         throws(SchemaViolation)
     {
-        guard (try? UTF8Span(validating: bytes.span.extracting(text ?? bytes.indices))) != nil
-        else {
+        guard bytes.span.extracting(text ?? bytes.indices).isValidUTF8 else {
             let error = JSONError(startOf: Array(bytes[text ?? bytes.indices].prefix(4)))
             throw SchemaViolation(.invalidJSON, error?.reason ?? "the text is not valid UTF-8")
         }
         do { try self.init(bytes, in: text, maxDepth: maxDepth) } catch {
             throw SchemaViolation(error)
         }
+    }
+}
+
+extension Span<UInt8> {
+    /// The library validates byte by byte after the first one that is not ASCII, so it gets only
+    /// the stretches that have such bytes.
+    fileprivate var isValidUTF8: Bool {
+        func isASCII(_ block: Int) -> Bool {
+            // The block lies within the span.
+            unsafe block + 16 <= count
+                && withUnsafeBytes {
+                    unsafe grepvine_lanes_between($0.baseAddress.unsafelyUnwrapped + block, 0, 127)
+                        == .max
+                }
+        }
+        var start: Int = 0
+        while start < count {
+            var end: Int = start
+            while end < count, !isASCII(end) { end = Swift.min(end + 16, count) }
+            guard end == start || (try? UTF8Span(validating: extracting(start..<end))) != nil else {
+                return false
+            }
+            start = end + 16
+        }
+        return true
     }
 }

@@ -31,7 +31,7 @@ enum DocumentTarget: FuzzTarget {
         guard let path = try? JSONQuery(input.text(1)), let patch = try? MergePatch(input[2]),
             let ranges = input[0].withUnsafeBytes({ path.ranges(in: $0) })
         else { return }
-        var edits: [JSONEditor.Edit] = [.merge(patch), .replace(input[2])]
+        var edits: [JSONEditor.Edit] = [.merge(patch)]
         if !ranges.contains(where: { input[0][..<$0.lowerBound].allSatisfy { $0 <= 0x20 } }) {
             edits.append(.remove)
         }
@@ -40,6 +40,11 @@ enum DocumentTarget: FuzzTarget {
             let result = try? JSONEditor.apply(byOffset, to: input[0], maxSize: 1 << 16)
             if let result { SerializerTarget.requireJSON(result.text) }
         }
+        guard (try? JSONEditor.apply([], to: input[0], maxSize: .max)) != nil,
+            let text = try? JSONEditor.replace(
+                ranges.map { ($0, input[2]) }, in: input[0], maxSize: 1 << 16)
+        else { return }
+        SerializerTarget.requireJSON(text)
     }
 
     static var seeds: [[UInt8]] {

@@ -133,7 +133,7 @@ enum JSONCommands {
         let found = try select(query, in: value)
         guard condition != (found.isEmpty ? "XX" : "NX") else { return .null }
         guard !found.isEmpty, !query.isRoot else { return try add(new, at: query, &value, context) }
-        try edit(&value, found.map { ($0.startIndex, .replace(new)) }, context)
+        try replace(found.map { ($0.indices, new) }, in: &value, context)
         return .ok
     }
 
@@ -185,7 +185,10 @@ enum JSONCommands {
         guard let text = path.isLegacy ? results.compactMap({ $0?.text }).last : array else {
             throw .error("ERR Path does not exist or does not contains a number")
         }
-        try edit(&value, sums.map { ($0.key, .replace(Array($0.value.text.utf8))) }, context)
+        let new = zip(found, results).compactMap { old, sum in
+            sum.map { (old.indices, Array($0.text.utf8)) }
+        }
+        try replace(new, in: &value, context)
         return .byProtocol(resp2: .text(text), resp3: .array(results.map { $0?.reply ?? .null }))
     }
 
@@ -231,6 +234,29 @@ enum JSONCommands {
         let (text, count) = try apply(edits, to: document, context)
         try store(text, in: &value, context)
         return count
+    }
+
+    private static func replace(
+        _ values: [(Range<Int>, [UInt8])], in value: inout StoredValue?, _ context: Context
+    ) throws(CommandFailure) {
+        guard let document = value?.bytes, !values.isEmpty else { return }
+        // A path accepts deeper nesting and more strings than an edit does. The check of the result
+        // covers all of the document but the replaced values.
+        func checkDocument() throws(CommandFailure) { _ = try apply([], to: document, context) }
+        let suspect: (UInt8) -> Bool = { $0 >= 0x80 || "[{\\".utf8.contains($0) }
+        if values.contains(where: { document[$0.0].contains(where: suspect) }) {
+            try checkDocument()
+        }
+        let text: [UInt8]
+        do {
+            text = try JSONEditor.replace(values, in: document, maxSize: context.maxValueSize)
+        } catch {
+            throw CommandFailure(error)
+        }
+        do { try store(text, in: &value, context) } catch {
+            try checkDocument()
+            throw error
+        }
     }
 
     private static func apply(

@@ -9,9 +9,7 @@ import GrepvineJSON
 /// after it.
 package struct JSONEditor {
     package enum Edit {
-        /// The new value must be valid JSON.
-        case replace([UInt8])
-        /// Appends a member to an object that has none of this name.
+        /// Appends a member to an object that has none of this name. The value must be valid JSON.
         case insert(name: [UInt8], value: [UInt8])
         indirect case merge(MergePatch)
         /// Removes a member or an element. The root cannot be removed.
@@ -58,6 +56,31 @@ package struct JSONEditor {
         return (second.output, editor.editCount)
     }
 
+    /// Replaces values at their known places, without reading the others. Only the first
+    /// replacement of a value is made, and none within another. The caller must check the result,
+    /// which may be nested too deeply.
+    package static func replace(
+        _ values: [(place: Range<Int>, new: [UInt8])], in text: [UInt8], maxSize: Int
+    ) throws(SchemaViolation) -> [UInt8] {
+        var output: [UInt8] = []
+        output.reserveCapacity(text.count + (values.first?.new.count ?? 0))
+        var copied: Int = 0
+        for (place, new) in values.sorted(by: { $0.place.lowerBound < $1.place.lowerBound })
+        where place.lowerBound >= copied {
+            output += text[copied..<place.lowerBound]
+            guard output.count + new.count <= maxSize else { throw tooLarge(maxSize) }
+            output += new
+            copied = place.upperBound
+        }
+        output += text[copied...]
+        guard output.count <= maxSize else { throw tooLarge(maxSize) }
+        return output
+    }
+
+    private static func tooLarge(_ maxSize: Int) -> SchemaViolation {
+        SchemaViolation(.tooLarge, "the document would exceed \(maxSize) bytes (max-value-size)")
+    }
+
     private mutating func editRoot() throws(SchemaViolation) {
         let stays = try editValue()
         precondition(stays, "the root cannot be removed")
@@ -82,9 +105,6 @@ package struct JSONEditor {
         switch edit {
         case .remove: return skipValue(keeping: false)
         case .merge(let patch): try merge(patch.root, of: patch)
-        case .replace(let value):
-            try cut(reader.skipValue())
-            try write(value)
         case .insert(let name, let value):
             let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
                 editor.skipValue(keeping: true)
@@ -209,10 +229,7 @@ package struct JSONEditor {
     }
 
     private mutating func write(_ bytes: some Collection<UInt8>) throws(SchemaViolation) {
-        guard output.count + bytes.count <= maxSize else {
-            throw SchemaViolation(
-                .tooLarge, "the document would exceed \(maxSize) bytes (max-value-size)")
-        }
+        guard output.count + bytes.count <= maxSize else { throw Self.tooLarge(maxSize) }
         output += bytes
     }
 }

@@ -13,6 +13,8 @@ package struct JSONExcerpt {
         package var space: [UInt8] = []
 
         package init() {}
+
+        fileprivate var isCompact: Bool { indent.isEmpty && newline.isEmpty && space.isEmpty }
     }
 
     package private(set) var text: [UInt8] = []
@@ -22,7 +24,11 @@ package struct JSONExcerpt {
         maxSize = min(8 * document.count, Record.maxValueSize) + (256 << 10)
     }
 
-    package mutating func append(_ bytes: some Collection<UInt8>) throws(SchemaViolation) {
+    package mutating func append(_ bytes: String.UTF8View) throws(SchemaViolation) {
+        try append(ArraySlice(bytes))
+    }
+
+    package mutating func append(_ bytes: ArraySlice<UInt8>) throws(SchemaViolation) {
         guard text.count + bytes.count <= maxSize else {
             throw SchemaViolation(.tooLarge, "the reply exceeds the limit of \(maxSize) bytes")
         }
@@ -40,13 +46,19 @@ package struct JSONExcerpt {
 
     /// Replaces the whitespace of the text, which must be valid JSON. Tokens keep their spelling.
     package mutating func format(_ layout: Layout) throws(SchemaViolation) {
-        let source = text
-        text = []
+        var source: [UInt8] = []
+        // The cursor does not escape.
+        unsafe text.withUnsafeBytes { bytes in
+            var cursor = unsafe JSONCursor(bytes)
+            cursor.appendTokens(to: &source)
+        }
+        text = layout.isCompact ? source : []
+        guard !layout.isCompact else { return }
         var depth = 0
         var isInString = false
         var isEscaped = false
         var previous: Unicode.Scalar = " "
-        for byte in source where isInString || !byte.isJSONWhitespace {
+        for byte in source {
             let character = Unicode.Scalar(byte)
             if isInString {
                 isInString = isEscaped || character != "\""
@@ -55,10 +67,12 @@ package struct JSONExcerpt {
                 let hasOpened = previous == "{" || previous == "["
                 let closes = character == "}" || character == "]"
                 depth += (hasOpened ? 1 : 0) - (closes ? 1 : 0)
-                if previous == ":" { try append(layout.space) }
+                if previous == ":" { try append(layout.space[...]) }
                 if previous == "," || hasOpened != closes {
-                    try append(layout.newline)
-                    for _ in 0..<(layout.indent.isEmpty ? 0 : depth) { try append(layout.indent) }
+                    try append(layout.newline[...])
+                    for _ in 0..<(layout.indent.isEmpty ? 0 : depth) {
+                        try append(layout.indent[...])
+                    }
                 }
                 previous = character
                 isInString = character == "\""

@@ -55,7 +55,7 @@ final class JSONEvaluator {
     private var absoluteScalars: [JSONNode: JSONScalar?] = [:]
     /// The containers among those operands and within them, with their entries once compared.
     private var absoluteEntries: [JSONNode: Entries?] = [:]
-    private var outline: JSONOutline = JSONOutline()
+    private var outline: JSONOutline
     /// The patterns that were taken from the document; nil for an invalid one.
     private var regexes: [IRegexp.Source: IRegexp?] = [:]
 
@@ -65,9 +65,11 @@ final class JSONEvaluator {
         _ document: UnsafeRawBufferPointer, _ kind: DocumentKind,
         entering scope: EmbeddedDocuments.Scope
     ) {
-        guard let root = unsafe JSONNode(document, allowsNonFinite: scope != .none) else {
+        var outline: JSONOutline = JSONOutline()
+        guard let root = unsafe outline.root(of: document, allowsNonFinite: scope != .none) else {
             return nil
         }
+        self.outline = outline
         self.root = root
         isFields = kind.isFields
         embedded = EmbeddedDocuments(in: root, kind, scope: scope)
