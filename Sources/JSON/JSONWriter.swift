@@ -57,6 +57,7 @@ package struct JSONWriter {
     /// Returns the bytes of an object and a line feed.
     package static func record(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
         var bytes: [UInt8] = []
+        bytes.reserveCapacity(256)
         appendLine(to: &bytes, members)
         return bytes
     }

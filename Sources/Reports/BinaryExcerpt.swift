@@ -60,7 +60,10 @@ package struct BinaryExcerpt {
     /// begin a terminal's colour code.
     private static func endOfText(in line: ArraySlice<UInt8>) -> Int {
         var index = line.startIndex
-        while index < line.endIndex {
+        while true {
+            index =
+                line.startIndex + line.span.bytes.skipPrintableASCII(from: index - line.startIndex)
+            guard index < line.endIndex else { break }
             let length = printableLength(at: index, in: line)
             guard length > 0 || (10...13).contains(line[index]) || startsWithColour(line[index...])
             else { break }

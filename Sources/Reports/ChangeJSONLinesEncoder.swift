@@ -107,14 +107,14 @@ package struct ChangeJSONLinesEncoder {
     private mutating func begin(_ change: GrepvineChange, in buffer: inout IOBuffer) {
         let record = JSONWriter.record("change") { json in
             json.member("key", orBase64: "key_bytes", change.key.bytes)
-            json.member("version", "\(change.version)")
-            json.member("kind", "\(change.kind)")
+            json.member("version", change.version.description)
+            json.member("kind", change.kind.name)
             json.member("content_type", change.contentType?.recordName)
             json.member("expiry", change.expiry?.milliseconds)
         }
         guard let bytes = change.value else { return buffer.append(record) }
         // The value is the last member, so the record is left open.
-        buffer.append(Array(record.dropLast("}\n".utf8.count)))
+        record.dropLast("}\n".utf8.count).withUnsafeBytes { buffer.append($0) }
         let isText = change.isText ?? (String(validating: bytes, as: UTF8.self) != nil)
         if isText { buffer.append(#","value":""#) } else { buffer.append(#","value_bytes":""#) }
         value = PartialValue(bytes: bytes, isText: isText)

@@ -35,6 +35,20 @@ extension RawSpan {
         return unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt32.self)
     }
 
+    /// Skips printable ASCII eight bytes at a time. The result may lie before the first other byte.
+    package func skipPrintableASCII(from start: Int) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var index: Int = start
+        while index + 8 <= byteCount {
+            let word: UInt64 = loadUInt64(index)
+            guard (word | (word &+ ones) | (word &- 0x20 * ones)) & (0x80 * ones) == 0 else {
+                break
+            }
+            index += 8
+        }
+        return index
+    }
+
     /// Returns the offset of the next line feed, or the end of the span if there is none.
     package func lineFeedOffset(from start: Int) -> Int {
         var index = start

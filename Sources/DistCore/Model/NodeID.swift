@@ -21,8 +21,13 @@ package struct NodeID: Hashable, Comparable, Sendable, Codable, CustomStringConv
 extension UInt64 {
     /// The value as 16 lowercase hexadecimal digits, padded with zeroes.
     package var hexadecimal: String {
-        let digits = String(self, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
+        String(decoding: (0..<16).map(hexadecimalDigit), as: UTF8.self)
+    }
+
+    /// Returns one character of `hexadecimal`.
+    func hexadecimalDigit(at place: Int) -> UInt8 {
+        let digit = UInt8(self >> (60 - 4 * place) & 15)
+        return digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
     }
 }
 

@@ -75,7 +75,9 @@ extension ComputeCommand {
     package init?(_ command: AtomicCommand) {
         guard command.operation.isCompute else { return nil }
         let arguments = command.arguments
-        let words = arguments.prefix(6).map { String(decoding: $0.prefix(64), as: UTF8.self) }
+        let words: [String] = (0..<min(6, arguments.count)).map {
+            String(decoding: arguments[$0].prefix(64), as: UTF8.self)
+        }
         switch (command.operation, arguments.count) {
         case (.inspect, 1): self = .inspect
         case (.createTag, 1): self = .createTag

@@ -75,17 +75,41 @@ extension GrepvineVersion: Comparable, CustomStringConvertible {
     }
 
     /// The timestamp and the writer as 16 hexadecimal digits each, joined by `@`.
-    public var description: String { "\(clock.rawValue.hexadecimal)@\(origin.hexadecimal)" }
+    public var description: String {
+        // All 33 bytes are initialised.
+        unsafe String(unsafeUninitializedCapacity: 33) { text in
+            unsafe text[16] = UInt8(ascii: "@")
+            for place in 0..<16 {
+                unsafe text[place] = clock.rawValue.hexadecimalDigit(at: place)
+                unsafe text[17 + place] = origin.hexadecimalDigit(at: place)
+            }
+            return 33
+        }
+    }
 }
 
 extension GrepvineVersion {
     /// Parses the format of `description`: two groups of 16 hexadecimal digits joined by `@`.
     /// Returns nil for any other text.
-    public init?(_ text: some StringProtocol) {
-        let halves = text.split(separator: "@", omittingEmptySubsequences: false)
-        guard halves.count == 2, halves.allSatisfy({ $0.utf8.count == 16 && $0.first != "+" }),
-            let clock = UInt64(halves[0], radix: 16), let origin = UInt64(halves[1], radix: 16)
-        else { return nil }
+    public init?(_ text: some StringProtocol) { self.init(parsing: String(text)) }
+
+    private init?(parsing text: String) {
+        var clock: UInt64 = 0
+        var origin: UInt64 = 0
+        var count: Int = 0
+        for byte in text.utf8 {
+            count += 1
+            guard count != 17 else {
+                guard byte == UInt8(ascii: "@") else { return nil }
+                continue
+            }
+            let isDecimal: Bool = byte &- UInt8(ascii: "0") < 10
+            let letter: UInt8 = (byte | 0x20) &- UInt8(ascii: "a")
+            guard count <= 33, isDecimal || letter < 6 else { return nil }
+            let digit = UInt64(isDecimal ? byte & 15 : letter + 10)
+            if count < 17 { clock = clock << 4 | digit } else { origin = origin << 4 | digit }
+        }
+        guard count == 33 else { return nil }
         self.init(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 }

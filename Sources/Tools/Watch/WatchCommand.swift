@@ -43,7 +43,7 @@ struct ChangePrinter: FeedPrinter {
         }
         switch event {
         case .change(let change):
-            bytes += "\(change.kind)\t\(change.version)".utf8
+            bytes += "\(change.kind.name)\t\(change.version)".utf8
             for field in [change.key.bytes, change.value].compactMap(\.self) {
                 bytes.append(UInt8(ascii: "\t"))
                 TerminalText.append(field[...], as: .field, to: &bytes)

@@ -9,6 +9,15 @@ public struct GrepvineChange: Hashable, Sendable {
         case delete
         /// The value expired. The version is that of the value.
         case expire
+
+        /// The name of the case, without the cost of reflection.
+        package var name: String {
+            switch self {
+            case .set: "set"
+            case .delete: "delete"
+            case .expire: "expire"
+            }
+        }
     }
 
     /// The key that changed.

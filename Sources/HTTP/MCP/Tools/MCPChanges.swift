@@ -108,7 +108,7 @@ struct MCPChanges: MCPToolRun {
         switch event {
         case .change(let change):
             Item(
-                kind: "\(change.kind)", key: MCPKeyText.encoded(change.key.bytes),
+                kind: change.kind.name, key: MCPKeyText.encoded(change.key.bytes),
                 version: change.version, contentType: change.contentType?.recordName,
                 value: change.value.map { MCPExcerpt($0) })
         case .flush(let version): Item(kind: "flush", version: version)
