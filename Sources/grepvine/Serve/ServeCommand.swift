@@ -32,13 +32,11 @@ extension Command {
         let plan = try ServePlan(invocation.values, invocation.console)
         if invocation.values[.checkInvariants] { Invariants.checksAll = true }
         grepvine_disable_fast_bins()
-        // On a small node, the blocks that malloc retains would be a large part of the process.
+        // malloc retains freed blocks up to a share of the node's memory. Below 512 KiB, ordinary
+        // buffers would be mapped and faulted in for every use, and glibc allows at most 32 MiB.
         let limits = plan.base.node.limits
-        if limits.clientMemory < 256 << 20 {
-            // Below 512 KiB, ordinary buffers would be mapped and faulted in for every use.
-            let share = max(512 << 10, (limits.maxMemory ?? .max) / 64)
-            grepvine_limit_heap_blocks(Int32(min(limits.clientMemory / 32, share)))
-        }
+        let share = max(512 << 10, (limits.maxMemory ?? .max) / 64)
+        grepvine_limit_heap_blocks(Int32(min(limits.clientMemory / 32, share, 32 << 20)))
         try plan.spanExporter?.start()
         defer { plan.spanExporter?.stop() }
         try ServiceThread.supervise(on: invocation.console) {

@@ -108,8 +108,8 @@ void grepvine_load_pages(const void *start, size_t count);
 /// Returns freed heap memory to the operating system. glibc otherwise retains tens of megabytes for
 /// reuse.
 void grepvine_trim_heap(void);
-/// Makes `free` return blocks of at least this size to the operating system at once. By default
-/// glibc retains blocks of up to 32 MiB for each thread.
+/// Makes `free` return blocks of at least this size to the operating system at once, and retain up
+/// to twice as much for each thread. glibc's own thresholds depend on the history of the heap.
 void grepvine_limit_heap_blocks(int size);
 /// Makes glibc merge small blocks when they are freed, and not before each large allocation, when
 /// they have left the cache. That saves a tenth of the CPU time of pipelined atomic commands.
