@@ -459,8 +459,8 @@ extension GrepvineServer {
         now = node.advanceClock(SystemClock.now())
         sessions.beginTurn()
         turns.begin(at: now.instant, coarseTime: SystemClock.coarseTime())
-        let requests = node.metrics.requests
-        let frames = node.metrics.frames
+        let requests = node.requestCount
+        let frames = node.peerFrameCount
         runTurn(events: count, isResting: isResting)
         guard let slow = turns.end(at: SystemClock.instant()) else { return }
         node.warn(
@@ -469,8 +469,8 @@ extension GrepvineServer {
                 "duration": .duration(slow.duration),
                 "slowest_phase": .text(slow.slowestPhase.rawValue),
                 "phase_duration": .duration(slow.phaseDuration),
-                "requests": .count(node.metrics.requests &- requests),
-                "peer_frames": .count(node.metrics.frames &- frames),
+                "requests": .count(node.requestCount &- requests),
+                "peer_frames": .count(node.peerFrameCount &- frames),
                 "hint":
                     "all clients of the node have waited; see SLOWLOG, and whether the process has a core",
             ])
@@ -558,7 +558,7 @@ extension GrepvineServer {
             if !sessions.hasDirty { withDisk { $0.beginGroupCommit(node, now: now.instant) } }
         } while sessions.needsAnotherPass
         datagrams.flush()
-        if node.metrics.ingest.hasFinishedBatches {
+        if node.hasFinishedIngestBatches {
             node.metrics.ingest.recordFinishedBatches(at: SystemClock.instant())
         }
     }
@@ -695,12 +695,15 @@ extension GrepvineServer {
     /// connection is not up, the frames are discarded, since the node knows that the link is down.
     /// They are kept only while this node is still connecting back to a peer that connected first.
     private func sendFrames() {
-        for index in node.context.peers.all.indices {
-            let outbox = node.context.peers.all[index].outbox
+        let peers: PeerTable = node.context.peers
+        for index in peers.all.indices {
+            // Through the array, reading a field would copy the peer's whole state.
+            let (peer, outbox) = peers.all.withUnsafeBufferPointer {
+                ($0[index].id, $0[index].outbox)
+            }
             guard !outbox.isEmpty else { continue }
-            let peer = node.context.peers.all[index].id
             guard let session = links[peer]?.session, session.link?.state == .up else {
-                if !node.context.peers.all[index].isDialingBack { outbox.removeAll() }
+                if !peers.all[index].isDialingBack { outbox.removeAll() }
                 continue
             }
             guard session.connection.output.count < Self.maxPeerOutputBytes else {

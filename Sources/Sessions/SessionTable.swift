@@ -34,8 +34,9 @@ package final class SessionTable {
     private var sessions: [UInt64: ServerSession] = [:]
     /// The number of inbound connections whose remote end is a member.
     package private(set) var peerCount = 0
-    /// The session that received the last reply, because consecutive replies often go to the same.
-    private var lastReplied: ServerSession?
+    /// Open sessions by the low bits of their IDs. Hashing would cost a lone command 1 % more.
+    private var recent: [ServerSession?] = Array(repeating: nil, count: SessionTable.recentCount)
+    private static let recentCount: Int = 256
     /// The sessions to flush in this turn.
     private var dirty: [ServerSession] = []
     /// The sessions with remaining work, to be resumed in the next turn.
@@ -64,7 +65,15 @@ package final class SessionTable {
 
     private var now: Instant { context.now.instant }
 
-    package subscript(id: UInt64) -> ServerSession? { sessions[id] }
+    package subscript(id: UInt64) -> ServerSession? {
+        let slot: Int = Self.recentSlot(of: id)
+        if let session = recent[slot], session.id == id { return session }
+        guard let session = sessions[id] else { return nil }
+        recent[slot] = session
+        return session
+    }
+
+    private static func recentSlot(of id: UInt64) -> Int { Int(id % UInt64(recentCount)) }
 
     package var count: Int { sessions.count }
 
@@ -95,7 +104,7 @@ package final class SessionTable {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         session.isOpen = false
         closed.append(session)
-        lastReplied = nil
+        recent[Self.recentSlot(of: session.id)] = nil
         context.metrics.openConnections = sessions.count
         if session.isPeer { peerCount -= 1 }
         guard session.link == nil else { return }
@@ -315,6 +324,7 @@ extension SessionTable {
     /// is left for the next call.
     package func flushDirty(_ flush: (ServerSession) -> Void) {
         let count = dirty.count
+        guard count > 0 else { return }
         for index in 0..<count {
             let session = dirty[index]
             session.isDirty = false
@@ -449,7 +459,6 @@ extension SessionTable {
                 context.swapEffects(with: &effects)
             }
             deliverConnectionReplies()
-            lastReplied = nil
         }
     }
 
@@ -460,7 +469,7 @@ extension SessionTable {
         while next < connectionReplies.replies.count {
             let run = connectionReplies.sessionRange(from: next)
             next = run.upperBound
-            guard let session = sessions[connectionReplies.replies[run.lowerBound].session] else {
+            guard let session = self[connectionReplies.replies[run.lowerBound].session] else {
                 continue
             }
             session.deliver(run, of: connectionReplies, node: node)
@@ -476,8 +485,7 @@ extension SessionTable {
     /// Delivers a response. Returns false if the request belongs to no open session.
     @discardableResult
     package func reply(_ response: Response, to id: RequestID) -> Bool {
-        if lastReplied?.id != id.session { lastReplied = sessions[id.session] }
-        guard let session = lastReplied else { return false }
+        guard let session = self[id.session] else { return false }
         session.deliver(response, id.number, node: node)
         markDirty(session)
         return true
@@ -492,7 +500,7 @@ extension SessionTable {
                 $0.resp?.deliver(page, id.number, node: node, output: &$0.stream.output)
             }
         case .message(let message, let client):
-            guard let session = sessions[client] else { return }
+            guard let session = self[client] else { return }
             session.deliver(message, context.budget.shared)
             if session.isClosing { node.pubSub.subscriptions.removeAll(of: client) }
             // Unlike payloads, names are copied for each receiver.
@@ -500,7 +508,7 @@ extension SessionTable {
             if nameBytes > 256 { countMemory(of: session) }
             finishPush(to: session)
         case .invalidation(let message, let client):
-            guard let session = sessions[client] else { return }
+            guard let session = self[client] else { return }
             session.deliver(message)
             finishPush(to: session)
         case .monitorLine(let line, let client):
@@ -516,7 +524,7 @@ extension SessionTable {
 
     /// Changes a session and marks it dirty, unless it has been closed.
     package func update(_ id: UInt64, _ change: (ServerSession) -> Void) {
-        guard let session = sessions[id] else { return }
+        guard let session = self[id] else { return }
         change(session)
         markDirty(session)
     }

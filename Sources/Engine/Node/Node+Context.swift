@@ -29,10 +29,17 @@ extension Node {
 
     package var peers: PeerTable { context.peers }
 
+    /// A read copies all metrics, so each turn of the event loop uses the properties below.
     package var metrics: NodeMetrics {
         get { context.metrics }
         _modify { yield &context.metrics }
     }
+
+    package var requestCount: UInt64 { context.metrics.requests }
+
+    package var peerFrameCount: UInt64 { context.metrics.frames }
+
+    package var hasFinishedIngestBatches: Bool { context.metrics.ingest.hasFinishedBatches }
 
     package var effects: [NodeEffect] {
         get { context.effects }

@@ -258,8 +258,8 @@ package final class RPCSession {
             guard !node.storeHint(fromClient: body) else { return }
             return close(invalidFrame: "cannot decode missed-write report", node)
         }
-        let before = node.metrics.requests
-        defer { answered.add(direct: header, node.metrics.requests - before, at: readTime) }
+        let before = node.requestCount
+        defer { answered.add(direct: header, node.requestCount - before, at: readTime) }
         let isTraced = repliedItems == 0 && isSampled(header, node: node)
         let span = isTraced ? node.beginReplicaSpan(header, session: id) : nil
         defer { span?.end(state == .closing ? .badRequest : nil) }

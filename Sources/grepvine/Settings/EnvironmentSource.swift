@@ -11,7 +11,7 @@ enum EnvironmentSource {
     static func apply(
         _ variables: [String: RawArgument], to values: inout ResolvedSettings
     ) throws(CommandError) {
-        let known = Setting.all.compactMap(\.environmentName) + ["GREPVINE_CONFIG"]
+        lazy var known: [String] = Setting.all.compactMap(\.environmentName) + ["GREPVINE_CONFIG"]
         for (name, value) in variables.sorted(by: { $0.key < $1.key })
         where name.hasPrefix("GREPVINE_") && !ignoredVariables.contains(name) {
             if isKubernetesServiceVariable(name, value) { continue }
