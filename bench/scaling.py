@@ -34,6 +34,14 @@ class Sample(NamedTuple):
     pause_ms: float
 
 
+def await_idle(group: Cluster | Valkey) -> None:
+    """Waits for the work that a job's preparation has left, such as indexing its keys."""
+    time.sleep(0.3)
+    for _ in range(100):
+        if comparison.timed(group, time.sleep, 0.1).cpu < 0.01:
+            return
+
+
 def sample(job: Job, size: int, turns: Turns, is_valkey: bool = False) -> Sample:
     with contextlib.ExitStack() as stack:
         with turns.recording():
@@ -48,7 +56,7 @@ def sample(job: Job, size: int, turns: Turns, is_valkey: bool = False) -> Sample
         [server] = group.members
         before = server.resident_bytes()
         work = job.prepare(Server(stack, server.resp), size)
-        time.sleep(0.3)
+        await_idle(group)
         turns.take(server)
         cpu = comparison.timed(group, work).cpu
         time.sleep(0.05)

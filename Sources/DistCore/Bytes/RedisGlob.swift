@@ -11,8 +11,9 @@ package enum RedisGlob {
         while t < text.endIndex {
             if p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") {
                 if p + 1 == pattern.endIndex { return true }
-                star = (p + 1, t)
                 p += 1
+                t = nextCandidate(for: pattern[p], in: text, from: t)
+                star = (p, t)
             } else if p < pattern.endIndex, let next = matchToken(pattern, p, text[t]) {
                 p = next
                 t += 1
@@ -23,7 +24,7 @@ package enum RedisGlob {
                     return matchesInOnePass(pattern[(last.pattern - 1)...], text[last.text...])
                 }
                 p = last.pattern
-                t = last.text + 1
+                t = nextCandidate(for: pattern[p], in: text, from: last.text + 1)
                 star = (last.pattern, t)
             } else {
                 return false
@@ -31,6 +32,17 @@ package enum RedisGlob {
         }
         while p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") { p += 1 }
         return p == pattern.endIndex
+    }
+
+    /// Skips the text that a star must cover, because the token after it is another literal byte.
+    @inline(__always)
+    private static func nextCandidate(for token: UInt8, in text: ArraySlice<UInt8>, from start: Int)
+        -> Int
+    {
+        switch Unicode.Scalar(token) {
+        case "*", "?", "[", "\\": start
+        default: (start..<text.endIndex).first { text[$0] == token } ?? text.endIndex
+        }
     }
 
     /// Matches without backtracking, 64 tokens at a time (the Shift-And algorithm). Bit `n` of the

@@ -75,10 +75,12 @@ struct KeyCollector {
     mutating func add(_ page: KeyspaceQueryResult) {
         var firstOfWindow: Partition?
         if case .listing(let selection) = goal { firstOfWindow = selection.window?.first }
+        let filter: KeyFilter = filter
+        let keepsNames: Bool = goal != .count
         for key in page.keys {
             guard let name = filter.name(of: key.bytes) else { continue }
             if firstOfWindow == nil || firstOfWindow != Partition(of: key) { count += 1 }
-            guard goal != .count else { continue }
+            guard keepsNames else { continue }
             keys.append(GrepvineKey(name))
             bytes += name.count + 16
         }
