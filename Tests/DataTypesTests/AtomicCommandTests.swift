@@ -169,6 +169,7 @@ struct AtomicCommandTests {
         arguments: [
             ("getrange 0 2", "hel"), ("getrange -3 -1", "llo"), ("getrange 3 100", "lo"),
             ("getrange 4 2", ""), ("getrange -100 0", "h"), ("getrange 9 12", ""),
+            ("getrange 0 -100", "h"), ("getrange -100 -100", "h"), ("getrange -100 -101", ""),
             ("getrange -9223372036854775808 9223372036854775807", "hello"),
         ])
     func ranges(_ command: String, _ part: String) {

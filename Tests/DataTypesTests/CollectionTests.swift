@@ -223,6 +223,7 @@ struct CollectionTests {
             ("set foobar;bitcount 1 1", "6"), ("set foobar;bitcount 5 30 bit", "17"),
             ("set foobar;bitcount 1", "22"), ("bitcount", "0"),
             ("setbit 12 1;bitpos 1", "12"), ("setbit 12 1;bitpos 1 2", "-1"),
+            ("setbit 7 1;bitcount 0 -5", "1"), ("setbit 7 1;bitpos 1 -5 -6", "7"),
             ("setbit 12 1;bitpos 0", "0"), ("setbit 7 1;bitpos 1 0 -1 bit", "7"),
             ("bitfield set u8 0 255 get u4 0", "0 15"), ("bitfield set u8 #1 7;strlen", "2"),
             ("bitfield incrby i5 100 1 get u4 0", "1 0"),

@@ -280,8 +280,20 @@ extension AtomicCommand {
     private static let range: PartReader = { (bytes, _, arguments, _) throws(CommandFailure) in
         let first = try arguments.integer(1)
         let last = try arguments.integer(2)
-        let range = clampedRange(first, last, of: bytes.byteCount)
+        let range = stringRange(first, last, of: bytes.byteCount)
         return .bytes([UInt8](copying: bytes.extracting(range)))
+    }
+
+    /// Like `clampedRange`, but as in Redis an end before the start of the string is its first place.
+    ///
+    /// - Parameter ignoresOrder: Whether that holds even for a negative start that follows the end.
+    static func stringRange(
+        _ first: Int64, _ last: Int64, of count: Int, ignoresOrder: Bool = false
+    )
+        -> Range<Int>
+    {
+        guard ignoresOrder || first >= 0 || first <= last else { return 0..<0 }
+        return clampedRange(first, max(last, -Int64(count)), of: count)
     }
 
     /// Converts inclusive start and stop indexes, which count from the end if negative, to a range

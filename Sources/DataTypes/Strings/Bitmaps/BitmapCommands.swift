@@ -39,7 +39,7 @@ extension AtomicCommand {
             (bytes, exists, arguments, _) throws(CommandFailure) in
             let bit = try arguments.integer(1)
             guard bit == 0 || bit == 1 else { throw .error("ERR The bit argument must be 1 or 0.") }
-            let range = try bitRange(arguments, 2, of: bytes.bitCount)
+            let range = try bitRange(arguments, 2, of: bytes.bitCount, ignoresOrder: true)
             guard exists else { return .integer(bit == 0 ? 0 : -1) }
             if let offset = bytes.firstBit(UInt64(bit), in: range) { return .count(offset) }
             // Without an end argument, the string counts as padded with zero bits on the right.
@@ -85,7 +85,7 @@ extension AtomicCommand {
     /// Parses `START [END [BYTE | BIT]]` at `index` into a range of bit offsets within `count`
     /// bits. Without these arguments, the range has all bits.
     private static func bitRange(
-        _ arguments: CommandArguments, _ index: Int, of count: Int
+        _ arguments: CommandArguments, _ index: Int, of count: Int, ignoresOrder: Bool = false
     ) throws(CommandFailure) -> Range<Int> {
         guard arguments.count > index else { return 0..<count }
         guard arguments.count <= index + 3 else { throw .syntax }
@@ -94,7 +94,7 @@ extension AtomicCommand {
         let unit = unitName == "BYTE" ? 8 : 1
         let first = try arguments.integer(index)
         let last = arguments.count > index + 1 ? try arguments.integer(index + 1) : -1
-        let range = clampedRange(first, last, of: count / unit)
+        let range = stringRange(first, last, of: count / unit, ignoresOrder: ignoresOrder)
         return range.lowerBound * unit..<range.upperBound * unit
     }
 
