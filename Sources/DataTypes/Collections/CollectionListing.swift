@@ -1,9 +1,9 @@
 import CLines
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// The columns of a collection's lines that a command returns. The reply refers to the lines, and
 /// only a column with escapes is decoded.
-enum CollectionListing: Sendable {
+package enum CollectionListing: Sendable {
     case names, members, values, fieldsAndValues, membersAndScores
 
     private typealias Codec = CollectionTextCodec
@@ -93,5 +93,21 @@ enum CollectionListing: Sendable {
         let start: Int = text.count
         text += score.shortestText.utf8
         return start..<text.count
+    }
+}
+
+extension AtomicCommand {
+    /// Returns the reply of HGETALL, HKEYS, HVALS or SMEMBERS from the bytes of an unchunked record,
+    /// because opening a small collection costs more than listing it. Returns nil for any other
+    /// command or type.
+    package func listing(
+        of type: GrepvineContentType, at now: GrepvineTime, _ lines: () -> [UInt8]
+    ) -> CommandReply? {
+        guard let definition, case .listing(let columns)? = definition.elements,
+            type == definition.collection
+        else { return nil }
+        let text: [UInt8] = lines()
+        let count: Int = CollectionTextCodec.count(text)
+        return columns.reply(from: text, count: count, liveAt: type == .hash ? now : nil)
     }
 }

@@ -5,7 +5,7 @@ package enum ElementAccess: Hashable, Sendable {
     case few
     /// The entire value, as for DUMP.
     case all
-    case listing
+    case listing(CollectionListing)
     /// Only the number of elements, for which no chunk is needed.
     case count
     /// A page that starts at a cursor.

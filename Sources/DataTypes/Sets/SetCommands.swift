@@ -66,7 +66,7 @@ extension AtomicCommand {
         -> CommandDefinition
     {
         let type: GrepvineContentType = kind == .members ? .set : .hash
-        return .reads(name, 2, type.redisName, summary, elements: .listing) {
+        return .reads(name, 2, type.redisName, summary, elements: .listing(kind)) {
             (value, _, context) throws(CommandFailure) in
             let table = try TableValue(value, type, context)
             return try table.reply(listing: kind, of: 0..<table.count)

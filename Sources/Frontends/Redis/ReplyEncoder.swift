@@ -89,6 +89,11 @@ struct ReplyEncoder {
                 to: header, bytes.bytes, maxSize: maxReplySize, commandContext)
             if let reply { return reply }
         }
+        if let value,
+            let reply = command.listing(of: value.contentType, at: now.wall, { Array(value.bytes) })
+        {
+            return reply
+        }
         var stored = value?.stored
         return result(of: command, on: &stored)
     }
