@@ -83,7 +83,7 @@ package enum CollectionListing: Sendable {
         return column(in: &text, at: &index, before: end)
     }
 
-    /// Returns the place of a score's `shortestText`. A client can upload any other spelling.
+    /// Returns the range of a score's `shortestText`. A client can upload any other spelling.
     private static func score(_ column: Range<Int>?, in text: inout [UInt8]) -> Range<Int> {
         if let column, text.withRawSpan({ Double.isShortestText($0.extracting(column)) }) {
             return column

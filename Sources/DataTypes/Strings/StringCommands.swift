@@ -284,7 +284,7 @@ extension AtomicCommand {
         return .bytes([UInt8](copying: bytes.extracting(range)))
     }
 
-    /// Like `clampedRange`, but as in Redis an end before the start of the string is its first place.
+    /// Like `clampedRange`, but as in Redis an end before the start of the string counts as 0.
     ///
     /// - Parameter ignoresOrder: Whether that holds even for a negative start that follows the end.
     static func stringRange(

@@ -158,7 +158,7 @@ package struct QuorumRead: Sendable {
     }
 }
 
-/// What a finished read knows besides its outcome. `ReadCoordinator` describes the members.
+/// The stable points and the staleness of a finished read, as `ReadCoordinator` defines them.
 package struct ReadSummary: Equatable, Sendable {
     package let stablePoint: HybridTimestamp
     package let lowestStablePoint: HybridTimestamp

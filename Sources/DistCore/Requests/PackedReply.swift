@@ -10,7 +10,7 @@ package struct PackedReply: Sendable {
 
     package let shape: Shape
     package let text: [UInt8]
-    /// The place of each string in `text`.
+    /// The byte range of each string in `text`.
     package let strings: [Range<Int>]
     /// See `CommandReply.size`.
     let size: Int

@@ -56,7 +56,7 @@ package struct JSONEditor {
         return (second.output, editor.editCount)
     }
 
-    /// Replaces values at their known places, without reading the others. Only the first
+    /// Replaces values at their known ranges, without reading the others. Only the first
     /// replacement of a value is made, and none within another. The caller must check the result,
     /// which may be nested too deeply.
     package static func replace(
